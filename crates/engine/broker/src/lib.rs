@@ -34,7 +34,8 @@ pub use encryption::{DecryptError, Encryption, KeyWrap, Keyring};
 pub use handle::{
     Actor, ArchivedMessage, AttemptCount, Broker, DamagedContent, DeadLetterOwners, ForwardingNode,
     FoundMessages, FrozenContent, FrozenState, JobContent, Listing, PEEK_BYTES_MAX, PartPage, PeekedMessage,
-    ReceiveOptions, ReceivedBatch, Retry, Right, Take, dry_run, has_written, must_repeat, track_call,
+    ReceiveOptions, ReceivedBatch, Retry, Right, Take, dry_run, has_written, job_position, must_repeat,
+    track_call, with_job_position,
 };
 pub use maintenance::{OsProcess, Peers, Process, Work};
 pub use offline::{

@@ -40,6 +40,9 @@ pub use protocol::command;
 pub use queues::attributes;
 pub use stored::entry;
 
+pub use accounts::action_ids::{
+    ACTION_ID_SECONDS, ACTION_IDS_MAX, ActionAttempt, ActionIds, ActionRepeat, ActionStep,
+};
 pub use accounts::bulk::{
     ACCOUNT_BULKS_MAX, BULK_SILENCE_MILLIS, BULKS_MAX, Bulk, BulkChange, BulkKind, BulkPlan, BulkProgress,
     BulkStatus, RUNNING_BULKS_MAX,
@@ -63,8 +66,9 @@ pub use accounts::usage::Usage;
 pub use base::level::{LEVEL, act_as_version_of, level_max};
 pub use base::vectors::RestoreError;
 pub use error::{QueueError, Quota};
-pub use jobs::call::{JobAnswer, JobCall, JobChange, JobSummary};
+pub use jobs::call::{ConfirmedChange, JobAnswer, JobCall, JobChange, JobSummary};
 pub use jobs::claimant::Claimant;
+pub use jobs::position::JobPosition;
 pub use jobs::schedule::{
     JobTemplate, OverdueTick, Schedule, ScheduleAnswer, ScheduleChange, ScheduleDefinition, ScheduleError,
     ScheduleKey, SchedulePage, ScheduleStep,

@@ -97,6 +97,12 @@ impl Directory {
         self.records.borrow().clone()
     }
 
+    /// Waits until this node's records satisfy `is_reached`, but only as long as for a committed change.
+    pub(crate) async fn wait_briefly_for(&self, is_reached: impl FnMut(&Operations) -> bool) {
+        let mut records = self.records.subscribe();
+        drop(timeout(APPLY_TIMEOUT, records.wait_for(is_reached)).await);
+    }
+
     pub(crate) fn census(&self) -> Arc<KeyCensus> {
         Arc::clone(&self.census.borrow())
     }
@@ -259,19 +265,21 @@ fn role(tenant: TenantId, name: &str, stored: &queue_core::Role) -> Option<Role>
     })
 }
 
+/// Returns whether `records` have this role, whatever its time of creation.
+fn has_role(records: &Operations, tenant: TenantId, name: &str, role: &queue_core::Role) -> bool {
+    records.role(tenant, name).is_some_and(|stored| {
+        *stored
+            == queue_core::Role {
+                created: stored.created,
+                ..role.clone()
+            }
+    })
+}
+
 /// Returns whether `records` already reflect `change`.
 fn is_applied(records: &Operations, change: &OperatorChange) -> bool {
     let managed = |tenant: &TenantId| records.tenants.get(tenant);
     let key = |tenant: &TenantId, id: &str| managed(tenant).and_then(|managed| managed.keys.get(id));
-    let has_role = |tenant: &TenantId, name: &str, role: &queue_core::Role| {
-        records.role(*tenant, name).is_some_and(|stored| {
-            *stored
-                == queue_core::Role {
-                    created: stored.created,
-                    ..role.clone()
-                }
-        })
-    };
 
     match change {
         OperatorChange::CreateTenant { tenant, .. } | OperatorChange::RestoreTenant { tenant, .. } => {
@@ -284,6 +292,13 @@ fn is_applied(records: &Operations, change: &OperatorChange) -> bool {
         OperatorChange::SetQuotas { tenant, quotas } => {
             managed(tenant).is_none_or(|managed| managed.quotas == *quotas)
         }
+        OperatorChange::ChangeQuotas {
+            tenant,
+            before,
+            after,
+        } => {
+            managed(tenant).is_none_or(|managed| managed.quotas.with_changes(before, after) == managed.quotas)
+        }
         OperatorChange::AddKey { tenant, id, .. } => key(tenant, id).is_some(),
         OperatorChange::ExpireKey { tenant, id, expires } => {
             key(tenant, id).is_none_or(|key| key.expires == *expires)
@@ -291,13 +306,13 @@ fn is_applied(records: &Operations, change: &OperatorChange) -> bool {
         OperatorChange::RemoveKey { tenant, id } => key(tenant, id).is_none(),
         OperatorChange::PutRole {
             tenant, name, role, ..
-        } => has_role(tenant, name, role),
+        } => has_role(records, *tenant, name, role),
         OperatorChange::Grant(grant) => match &grant.credential {
             NewCredential::Operator { name, .. } => records.operators.contains_key(name),
             NewCredential::Key { tenant, id, .. } => key(tenant, id).is_some(),
             NewCredential::Role {
                 tenant, name, role, ..
-            } => has_role(tenant, name, role),
+            } => has_role(records, *tenant, name, role),
         },
         OperatorChange::RemoveRole { tenant, name } => records.role(*tenant, name).is_none(),
         OperatorChange::AddOperator { name, .. } | OperatorChange::AddClaimOperator { name, .. } => {
@@ -320,6 +335,7 @@ fn is_applied(records: &Operations, change: &OperatorChange) -> bool {
         | OperatorChange::RecordLoss(_)
         | OperatorChange::ForgetLosses(_)
         | OperatorChange::KeepDropped { .. }
+        | OperatorChange::RecordAction { .. }
         | OperatorChange::Note(_) => true,
     }
 }

@@ -248,6 +248,7 @@ async fn send_job_change(
         | JobChange::Run
         | JobChange::Wake
         | JobChange::ForgetParts
+        | JobChange::IfAt { .. }
         | JobChange::IfUnchanged { .. } => None,
     };
     let is_run = matches!(change, JobChange::Run);

@@ -9,6 +9,7 @@
 //! A denied call sends no request, so the follower checks with the leader before a denial becomes final.
 
 mod dry_run;
+mod job_position;
 
 use std::cell::Cell;
 
@@ -16,6 +17,8 @@ use types::{LogIndex, PartitionId};
 
 pub use self::dry_run::dry_run;
 pub(super) use self::dry_run::stop_before;
+pub(super) use self::job_position::attach_position;
+pub use self::job_position::{job_position, with_job_position};
 use crate::partition::PartitionHandle;
 use crate::protocol::{BrokerError, Reply, Request};
 

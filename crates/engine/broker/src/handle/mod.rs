@@ -24,7 +24,7 @@ mod topics;
 
 pub use audit::Actor;
 pub use broker::Broker;
-pub use call::{dry_run, has_written, must_repeat, track_call};
+pub use call::{dry_run, has_written, job_position, must_repeat, track_call, with_job_position};
 pub use find_message::FoundMessages;
 pub use forwarded::ForwardingNode;
 pub(crate) use frozen_state::read_stored;

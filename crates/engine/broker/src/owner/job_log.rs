@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use job_core::{EventKind, Job, Row, RowId};
-use queue_core::{Command, JobChange, Partition, Queue};
+use queue_core::{Command, Partition, Queue};
 use tracing::{Level, enabled, event, field, warn};
 use types::{FreeText, TenantId};
 
@@ -132,7 +132,7 @@ fn drop_reason(command: &Command, job: &Job, event: EventKind) -> Option<&'stati
 
     let code = &job.error.as_ref()?.code;
     let is_asked = matches!(command, Command::Job { call, .. }
-        if call.id == job.spec.id && matches!(&call.step, JobChange::Discard { code: chosen } if chosen == code));
+        if call.id == job.spec.id && call.step.discard_code() == Some(code));
     (**code == *DROP_CODE && !is_asked).then_some(DROP_CODE)
 }
 

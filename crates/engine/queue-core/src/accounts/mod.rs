@@ -1,5 +1,6 @@
 //! The data of accounts: keys, quotas, usage and losses, and everything else that operators manage.
 
+pub(crate) mod action_ids;
 pub(crate) mod bulk;
 pub(crate) mod deployment_keys;
 pub(crate) mod grant;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use types::{MessageId, QueueKey, TenantId, WallTime};
 
+use super::action_ids::{ActionAttempt, ActionIds, ActionStep};
 use super::grant::Grant;
 use super::key_details::{KeyDetails, KeyUse};
 use super::origin::{Credential, Origin};
@@ -192,6 +193,25 @@ pub enum OperatorChange {
         /// The time in seconds.
         seconds: u32,
     },
+    /// Records, completes or forgets the id of an action. Requires feature level 27.
+    RecordAction {
+        /// The name of the operator that performs the action.
+        operator: Box<str>,
+        /// The attempt to perform the action.
+        attempt: ActionAttempt,
+        /// The attempt's progress.
+        step: ActionStep,
+    },
+    /// Sets those quotas of an account that differ between `before` and `after`, and keeps the others, even if they
+    /// have changed meanwhile. Requires feature level 27.
+    ChangeQuotas {
+        /// The account.
+        tenant: TenantId,
+        /// The quotas that the proposer has read.
+        before: Box<Quotas>,
+        /// The same quotas with the operator's changes.
+        after: Box<Quotas>,
+    },
 }
 
 /// An entry of the audit log.
@@ -235,6 +255,8 @@ pub struct Operations {
     pub operator_expiries: Arc<BTreeMap<Box<str>, WallTime>>,
     /// The console sessions that were closed before their expiry.
     pub sign_outs: Arc<SignOuts>,
+    /// The ids of operators' recent actions.
+    pub action_ids: Arc<ActionIds>,
     /// The provenance (creator and granting actors) of each operator, access key and role for which it was recorded.
     pub origins: Arc<BTreeMap<Credential, Origin>>,
     /// The table that assigns accounts to partitions. Empty except in the first partition.

@@ -39,6 +39,28 @@ pub struct Quotas {
     pub requests_per_second_max: Option<u64>,
 }
 
+impl Quotas {
+    /// Returns these quotas with every limit that differs between `before` and `after` taken from `after`.
+    #[must_use]
+    pub fn with_changes(self, before: &Self, after: &Self) -> Self {
+        let merged = |limit: fn(&Self) -> Option<u64>| {
+            if limit(before) == limit(after) {
+                limit(&self)
+            } else {
+                limit(after)
+            }
+        };
+
+        Self {
+            queues_max: merged(|quotas| quotas.queues_max),
+            messages_max: merged(|quotas| quotas.messages_max),
+            bytes_max: merged(|quotas| quotas.bytes_max),
+            in_flight_max: merged(|quotas| quotas.in_flight_max),
+            requests_per_second_max: merged(|quotas| quotas.requests_per_second_max),
+        }
+    }
+}
+
 /// An access key. The secret is sealed (encrypted) before it reaches the state, so the state never sees the plaintext.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccessKey {

@@ -7,7 +7,7 @@ use job_core::{Action, Counts, EventRefusal, Home, Job, JobId, Replay, Word};
 use serde::{Deserialize, Serialize};
 use types::WallTime;
 
-use crate::{Handle, WorkerReport};
+use crate::{Handle, JobPosition, WorkerReport};
 
 /// A call about one job of a queue.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -91,6 +91,30 @@ pub enum JobChange {
         /// Whether the replay is rejected for a child job that its parent no longer needs.
         is_if_wanted: bool,
     },
+    /// A change that an operator has confirmed. Fails with `JobConflict` if the job has moved on since. Requires feature
+    /// level 27.
+    IfAt {
+        /// The position at which the operator saw the job.
+        position: Box<JobPosition>,
+        /// The change to apply.
+        change: ConfirmedChange,
+    },
+}
+
+impl JobChange {
+    /// Returns the reason that the caller chose, if the change discards one job.
+    pub const fn discard_code(&self) -> Option<&Word> {
+        if let Self::Discard { code }
+        | Self::IfAt {
+            change: ConfirmedChange::Discard { code },
+            ..
+        } = self
+        {
+            Some(code)
+        } else {
+            None
+        }
+    }
 }
 
 impl From<Action> for JobChange {
@@ -101,6 +125,77 @@ impl From<Action> for JobChange {
             Action::Cancel => Self::Cancel { is_forced: false },
             Action::Discard => Self::Discard {
                 code: Word::known("discarded"),
+            },
+        }
+    }
+}
+
+/// An operator's change of one job, as a part of [`JobChange::IfAt`]. This type is separate from [`JobChange`], so that
+/// stored changes cannot nest. Variants are stored by index, so their order must not change.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ConfirmedChange {
+    /// See [`JobChange::Cancel`].
+    Cancel {
+        /// Whether the job ends immediately, even if a worker holds the lease.
+        is_forced: bool,
+    },
+    /// See [`JobChange::Discard`].
+    Discard {
+        /// The reason for discarding the job.
+        code: Word,
+    },
+    /// See [`JobChange::Run`].
+    Run,
+    /// See [`JobChange::Replay`].
+    Replay,
+    /// See [`JobChange::ReplayAfresh`].
+    ReplayAfresh,
+    /// See [`JobChange::ReplayIfWanted`].
+    ReplayIfWanted,
+    /// See [`JobChange::ReplayAcceptingPath`].
+    ReplayAcceptingPath {
+        /// Whether the replay is rejected for a child job that its parent no longer needs.
+        is_if_wanted: bool,
+    },
+}
+
+impl ConfirmedChange {
+    /// Returns `None` for the changes of workers and owners, and for changes that already have a condition.
+    pub(crate) fn from_change(change: &JobChange) -> Option<Self> {
+        Some(match change {
+            &JobChange::Cancel { is_forced } => Self::Cancel { is_forced },
+            JobChange::Discard { code } => Self::Discard { code: code.clone() },
+            JobChange::Run => Self::Run,
+            JobChange::Replay => Self::Replay,
+            JobChange::ReplayAfresh => Self::ReplayAfresh,
+            JobChange::ReplayIfWanted { stamp: None } => Self::ReplayIfWanted,
+            &JobChange::ReplayAcceptingPath {
+                stamp: None,
+                is_if_wanted,
+            } => Self::ReplayAcceptingPath { is_if_wanted },
+            JobChange::ReplayIfWanted { stamp: Some(_) }
+            | JobChange::ReplayAcceptingPath { stamp: Some(_), .. }
+            | JobChange::IfUnchanged { .. }
+            | JobChange::IfAt { .. }
+            | JobChange::Work(..)
+            | JobChange::Wake
+            | JobChange::ForgetParts => return None,
+        })
+    }
+}
+
+impl From<&ConfirmedChange> for JobChange {
+    fn from(change: &ConfirmedChange) -> Self {
+        match change {
+            &ConfirmedChange::Cancel { is_forced } => Self::Cancel { is_forced },
+            ConfirmedChange::Discard { code } => Self::Discard { code: code.clone() },
+            ConfirmedChange::Run => Self::Run,
+            ConfirmedChange::Replay => Self::Replay,
+            ConfirmedChange::ReplayAfresh => Self::ReplayAfresh,
+            ConfirmedChange::ReplayIfWanted => Self::ReplayIfWanted { stamp: None },
+            &ConfirmedChange::ReplayAcceptingPath { is_if_wanted } => Self::ReplayAcceptingPath {
+                stamp: None,
+                is_if_wanted,
             },
         }
     }

@@ -11,7 +11,7 @@ use job_core::{
 use serde::{Deserialize, Serialize};
 use types::{QueueName, Slot, WallTime};
 
-use crate::{FollowUp, FollowUpError, Handle};
+use crate::{FollowUp, FollowUpError, Handle, JobPosition};
 
 /// Largest `WaitAny` call, in waits, that is still accepted when memory or disk is short. Small calls are exempt
 /// because a job that cannot wait would keep occupying its worker.
@@ -31,6 +31,9 @@ pub struct WorkflowCall {
     pub restarts_timeout: bool,
     /// The worker's report about its run.
     pub report: RunReport,
+    /// The position at which an operator saw the job. The call fails with `JobConflict` if the job has moved on since.
+    /// Only for a signal or a message, and from feature level 27 on.
+    pub position: Option<Box<JobPosition>>,
 }
 
 /// A worker's report about its run, beside the parts or waits of a [`WorkflowCall`]. All fields but `has_seen_cancel` apply
@@ -148,6 +151,7 @@ impl WorkflowCall {
             seen: 0,
             restarts_timeout: false,
             report: RunReport::default(),
+            position: None,
         }
     }
 

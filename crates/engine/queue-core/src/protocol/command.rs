@@ -6,9 +6,9 @@ use types::{BASELINE, QueueId, QueueKey, TenantId, Timestamp, TopicKey, limits};
 use crate::jobs::schedule::ScheduleChange;
 use crate::queues::task::TaskId;
 use crate::{
-    ArchiveStep, AttributeChange, ChosenMessages, Claimant, Disposal, EnqueueEntry, Handle, HostChange,
-    JobCall, JobLimits, LeaseChange, OperatorChange, PlacementChange, Publish, SAFE_DEFAULTS_LEVEL, Success,
-    TopicChange, TopicStep, WorkflowCall,
+    ArchiveStep, AttributeChange, ChosenMessages, Claimant, ConfirmedChange, Disposal, EnqueueEntry, Handle,
+    HostChange, JobCall, JobChange, JobLimits, JobPosition, LeaseChange, OperatorChange, PlacementChange,
+    Publish, SAFE_DEFAULTS_LEVEL, Success, TopicChange, TopicStep, WorkflowCall, WorkflowStep,
 };
 
 /// Maximum bytes that a message needs in a log entry beyond its SQS size: ids, digests, lengths, the trace header and
@@ -265,7 +265,10 @@ impl Command {
             Self::Operate(change)
                 if matches!(
                     **change,
-                    OperatorChange::SignOut { .. } | OperatorChange::KeepDropped { .. }
+                    OperatorChange::SignOut { .. }
+                        | OperatorChange::KeepDropped { .. }
+                        | OperatorChange::RecordAction { .. }
+                        | OperatorChange::ChangeQuotas { .. }
                 ) =>
             {
                 SAFE_DEFAULTS_LEVEL
@@ -302,6 +305,24 @@ impl Command {
             | Self::Host(_)
             | Self::Workflow { .. }
             | Self::ChangeLeases { .. } => BASELINE,
+        }
+    }
+
+    /// Makes a cancel, discard, run, replay, signal or message depend on the position of its job. Leaves any other
+    /// command unchanged, without calling `position`.
+    #[inline]
+    pub fn require_position(&mut self, position: impl FnOnce() -> Option<JobPosition>) {
+        if let Self::Job { call, .. } = self {
+            if let Some(change) = ConfirmedChange::from_change(&call.step)
+                && let Some(position) = position().map(Box::new)
+            {
+                call.step = JobChange::IfAt { position, change };
+            }
+        } else if let Self::Workflow { call, .. } = self
+            && matches!(call.step, WorkflowStep::Signal { .. } | WorkflowStep::Send { .. })
+            && let Some(position) = position()
+        {
+            call.position = Some(Box::new(position));
         }
     }
 

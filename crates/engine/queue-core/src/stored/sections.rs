@@ -52,6 +52,7 @@ const ARCHIVES: u8 = 27;
 const SIGN_OUTS: u8 = 28;
 const WORKER_STATES: u8 = 29;
 const DROPPED_SECONDS: u8 = 30;
+const ACTION_IDS: u8 = 31;
 
 /// The decoded optional sections of a snapshot. The `BTreeMap` holds the state of selective move tasks, keyed by task
 /// number.
@@ -183,6 +184,9 @@ fn write_last_of_operations(out: &mut dyn Write, operations: &Operations) -> io:
     if let Some(seconds) = &operations.dropped_seconds {
         write_value(out, DROPPED_SECONDS, seconds)?;
     }
+    if !operations.action_ids.is_empty() {
+        write_value(out, ACTION_IDS, &*operations.action_ids)?;
+    }
     Ok(())
 }
 
@@ -228,6 +232,7 @@ pub(crate) fn read(
             ORIGINS => operations.origins = Arc::new(read_value(decoder)?),
             OPERATOR_EXPIRIES => operations.operator_expiries = Arc::new(read_value(decoder)?),
             SIGN_OUTS => operations.sign_outs = Arc::new(read_value(decoder)?),
+            ACTION_IDS => operations.action_ids = Arc::new(read_value(decoder)?),
             DROPPED_SECONDS => operations.dropped_seconds = Some(read_value(decoder)?),
             RETENTION_PAUSES => operations.retention_pauses = Arc::new(read_value(decoder)?),
             PURGED_QUEUES => jobs.purged = read_value(decoder)?,

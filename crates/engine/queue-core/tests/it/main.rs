@@ -11,6 +11,7 @@ mod bounds;
 mod bulk_actions;
 mod changed_rules;
 mod client;
+mod confirmed_actions;
 mod dead_letter_returns;
 mod disposals;
 mod dropped;

@@ -601,6 +601,7 @@ fn workflow_command(rng: &mut Rng, known: &[Handle], claims: &[(JobId, Handle)])
         seen,
         restarts_timeout,
         report: any_run_report(rng),
+        position: None,
     });
     Command::Workflow { queue, call }
 }

@@ -114,6 +114,7 @@ impl Broker {
     /// Applies an operator's change.
     pub async fn operate(&self, change: OperatorChange) -> Result<(), BrokerError> {
         if let OperatorChange::SetQuotas { tenant, .. }
+        | OperatorChange::ChangeQuotas { tenant, .. }
         | OperatorChange::DeleteTenant { tenant }
         | OperatorChange::RestoreTenant { tenant, .. } = &change
             && self.is_partitioned()

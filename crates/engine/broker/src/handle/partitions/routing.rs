@@ -118,6 +118,7 @@ impl Broker {
             Some(begun) => Some(begun.await),
             None => None,
         };
+        call::attach_position(&mut request);
 
         let is_write = matches!(request, Request::Write(_));
         let reply = if self.is_alone() {

@@ -30,7 +30,10 @@ pub(in crate::commands) fn apply(
 /// Returns the feature level below which `change` is rejected.
 const fn lowest_level(change: &OperatorChange) -> u32 {
     match change {
-        OperatorChange::SignOut { .. } | OperatorChange::KeepDropped { .. } => SAFE_DEFAULTS_LEVEL,
+        OperatorChange::SignOut { .. }
+        | OperatorChange::KeepDropped { .. }
+        | OperatorChange::RecordAction { .. }
+        | OperatorChange::ChangeQuotas { .. } => SAFE_DEFAULTS_LEVEL,
         OperatorChange::Seal(SealChange::RecordSealKey { .. } | SealChange::PauseRetention(_))
         | OperatorChange::Grant(_) => legacy::LEVEL_23,
         OperatorChange::Seal(_)
@@ -81,6 +84,10 @@ fn carry_out(partition: &mut Partition, context: Context, change: &OperatorChang
         OperatorChange::DeleteTenant { tenant } => delete(partition, *tenant)?,
         OperatorChange::SuspendTenant { tenant, is_suspended } => suspend(partition, *tenant, *is_suspended)?,
         OperatorChange::SetQuotas { tenant, quotas } => set_quotas(partition, *tenant, *quotas)?,
+        OperatorChange::ChangeQuotas { tenant, before, after } => change_quotas(partition, *tenant, before, after)?,
+        OperatorChange::RecordAction { operator, attempt, step } => {
+            Arc::make_mut(&mut partition.operations.action_ids).apply(operator, *attempt, *step, context.wall)?;
+        }
         OperatorChange::AddKey { tenant, id, secret, scopes, expires } => {
             let key = AccessKey {
                 secret: secret.clone(),
@@ -133,6 +140,16 @@ fn set_quotas(partition: &mut Partition, tenant: TenantId, quotas: Quotas) -> Re
     partition.note_holds_of(tenant);
     partition.accounts.set_quotas(tenant, quotas);
     Ok(())
+}
+
+fn change_quotas(
+    partition: &mut Partition,
+    tenant: TenantId,
+    before: &Quotas,
+    after: &Quotas,
+) -> Result<(), QueueError> {
+    let quotas = tenant_mut(partition, tenant)?.quotas.with_changes(before, after);
+    set_quotas(partition, tenant, quotas)
 }
 
 fn remove_operator(partition: &mut Partition, name: &str) -> Result<(), QueueError> {

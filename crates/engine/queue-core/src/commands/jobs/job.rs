@@ -13,7 +13,8 @@ use crate::jobs::worker_report::WorkerReport;
 use crate::messages::header::{ANSWERED, Delivery};
 use crate::rules::jobs::lifecycle::HELD_SECONDS;
 use crate::{
-    Context, Handle, LossCause, Outcome, Partition, QueueError, Totals, WEBHOOK_QUEUE_PREFIX, legacy,
+    Context, Handle, JobPosition, LossCause, Outcome, Partition, QueueError, SAFE_DEFAULTS_LEVEL, Totals,
+    WEBHOOK_QUEUE_PREFIX, legacy,
 };
 
 /// Retry delay for a failed plain message (not a job) if the worker specifies no delay.
@@ -37,6 +38,7 @@ pub(in crate::commands) fn apply(
         | JobChange::Run
         | JobChange::Wake
         | JobChange::ForgetParts
+        | JobChange::IfAt { .. }
         | JobChange::IfUnchanged { .. } => apply_unleased_change(partition, queue, &call.id, &call.step)?,
     };
     Ok(Outcome::Job(Box::new(answer)))
@@ -79,6 +81,10 @@ fn apply_unleased_change(
             } else {
                 Err(QueueError::JobConflict)
             };
+        }
+        JobChange::IfAt { position, change } => {
+            partition.require_position(row, position)?;
+            return apply_unleased_change(partition, queue, id, &JobChange::from(change));
         }
         JobChange::ReplayIfWanted { stamp } => {
             if stamp.is_some_and(|stamp| stamp != partition.jobs.read(row).job.stamp()) {
@@ -478,6 +484,17 @@ impl Partition {
             self.discard_job(slot, "purged");
         }
         Some(row)
+    }
+
+    /// Fails with `JobConflict` unless a job is at the position at which an operator saw it.
+    pub(super) fn require_position(&self, row: RowId, position: &JobPosition) -> Result<(), QueueError> {
+        if self.level < SAFE_DEFAULTS_LEVEL {
+            Err(QueueError::LevelTooLow)
+        } else if JobPosition::from_job(&self.jobs.read(row).job) == *position {
+            Ok(())
+        } else {
+            Err(QueueError::JobConflict)
+        }
     }
 
     fn run_job_now(&mut self, row: RowId) -> Result<(), EventRefusal> {

@@ -60,6 +60,10 @@ pub(in crate::commands) fn apply(
         };
     };
 
+    if let Some(position) = &call.position {
+        partition.require_position(row, position)?;
+    }
+
     let job = partition.job_with_dates(row);
     let subject = Subject {
         queue,

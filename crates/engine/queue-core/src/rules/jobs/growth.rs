@@ -133,6 +133,11 @@ impl Partition {
                 let step = JobChange::from(*action);
                 return self.growth_by(queue, &JobCall { id, step });
             }
+            JobChange::IfAt { change, .. } => {
+                let id = call.id.clone();
+                let step = JobChange::from(change);
+                return self.growth_by(queue, &JobCall { id, step });
+            }
             JobChange::Replay
             | JobChange::ReplayAfresh
             | JobChange::ReplayIfWanted { .. }

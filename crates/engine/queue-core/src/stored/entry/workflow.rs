@@ -6,7 +6,8 @@
 //!
 //! If a call sets `seen` or `restarts_timeout`, the first block holds a `Preface` with those fields instead of the
 //! step, and the step follows in a second block. A call with a report has a `ReportPreface` instead, or an
-//! `UndoPreface` if the report concerns undos.
+//! `UndoPreface` if the report concerns undos. An operator's call that depends on the job's position has a
+//! `PositionPreface`.
 
 use job_core::{NewJob, PartName, SendId, UndoReport, Wait, Word};
 use serde::{Deserialize, Serialize};
@@ -14,7 +15,9 @@ use types::{QueueId, QueueKey, QueueName};
 
 use super::fields::{Contents, QueueNaming, enqueue_entry, put_enqueue_entry, put_queue_with};
 use crate::base::codec::{DecodeError, Decoder, postcard, put_block, put_postcard};
-use crate::{Command, FollowUp, Handle, NewPart, PartValue, RunReport, WorkflowCall, WorkflowStep};
+use crate::{
+    Command, FollowUp, Handle, JobPosition, NewPart, PartValue, RunReport, WorkflowCall, WorkflowStep,
+};
 
 /// The stored form of a [`WorkflowStep`]. Add new variants only at the end, because postcard stores the variant index.
 #[derive(Serialize, Deserialize)]
@@ -27,6 +30,7 @@ enum StoredStep {
     ReportPreface(u32, bool, RunReport),
     Send(PartName, [u8; 8], Option<SendId>),
     UndoPreface(u32, bool, RunReport, UndoReport),
+    PositionPreface(Box<JobPosition>),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -89,6 +93,10 @@ pub(super) fn put(
 }
 
 fn preface_of(call: &WorkflowCall) -> Option<StoredStep> {
+    if let Some(position) = &call.position {
+        return Some(StoredStep::PositionPreface(position.clone()));
+    }
+
     let seen = call.seen;
     let restarts_timeout = call.restarts_timeout;
     if call.report.undos != UndoReport::default() {
@@ -121,7 +129,12 @@ pub(super) fn read(
     contents: &mut Contents,
 ) -> Result<Command, DecodeError> {
     let (queue, (id, step)) = named.queue_with(decoder)?;
+    let mut position = None;
     let (step, seen, restarts_timeout, report) = match step {
+        StoredStep::PositionPreface(required) => {
+            position = Some(required);
+            (postcard(decoder)?, 0, false, RunReport::default())
+        }
         StoredStep::Preface {
             seen,
             restarts_timeout,
@@ -143,7 +156,10 @@ pub(super) fn read(
     };
 
     let step = match step {
-        StoredStep::Preface { .. } | StoredStep::ReportPreface(..) | StoredStep::UndoPreface(..) => {
+        StoredStep::Preface { .. }
+        | StoredStep::ReportPreface(..)
+        | StoredStep::UndoPreface(..)
+        | StoredStep::PositionPreface(_) => {
             return Err(DecodeError::Invalid("step of a workflow"));
         }
         StoredStep::Send(channel, digest, id) => WorkflowStep::Send {
@@ -171,6 +187,7 @@ pub(super) fn read(
         seen,
         restarts_timeout,
         report,
+        position,
     });
     Ok(Command::Workflow { queue, call })
 }

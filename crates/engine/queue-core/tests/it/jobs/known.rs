@@ -293,6 +293,7 @@ impl KnownJob {
         match step {
             JobChange::Work(handle, step) => return self.work(queue, *handle, step),
             JobChange::IfUnchanged { action, .. } => return self.call(queue, &JobChange::from(*action)),
+            JobChange::IfAt { change, .. } => return self.call(queue, &JobChange::from(change)),
             JobChange::ReplayIfWanted { .. } | JobChange::ReplayAcceptingPath { .. } => {
                 return self.call(queue, &JobChange::Replay);
             }
