@@ -3,12 +3,15 @@
 use admin_model::accounts::quotas::AccountQuotas;
 pub(crate) use admin_model::accounts::tenants::ChangeTenant;
 use admin_model::accounts::tenants::{Account, AccountChange};
-use queue_core::OperatorChange;
+use broker::Broker;
+use queue_core::{OperatorChange, SAFE_DEFAULTS_LEVEL};
 use serde_json::{Map, Value, json};
 use types::TenantId;
 
 use crate::accounts::account::{AccountStore, account_quotas, stored_quotas};
-use crate::protocol::refusals::read;
+use crate::protocol::answer::encode;
+use crate::protocol::caller::Caller;
+use crate::protocol::refusals::{read, refused};
 use crate::routing::endpoint::{AdminAnswer, Call, Endpoint, Runs};
 use crate::state::audit_log::{AuditLog, AuditNote};
 use crate::state::resolver::Resolver;
@@ -16,10 +19,10 @@ use crate::state::resolver::Resolver;
 impl Endpoint for ChangeTenant {
     const SUMMARY: &'static str = "Changes the limits of an account, suspends or resumes it";
     const RUNS: Runs = Runs::Here;
-    type Services = (AccountStore, Resolver, AuditLog);
+    type Services = (AccountStore, Resolver, AuditLog, Broker);
 
     async fn run(
-        (account_store, resolver, audit): &Self::Services,
+        (account_store, resolver, audit, broker): &Self::Services,
         call: Call<Self>,
     ) -> Result<Account, AdminAnswer> {
         let context = &call.context;
@@ -27,10 +30,15 @@ impl Endpoint for ChangeTenant {
         let AccountChange { suspended, quotas } = call.body;
 
         if let Some(changes) = quotas {
-            let quotas = changed(resolver, tenant, changes)?;
-            account_store
-                .limit(&context.caller, tenant, stored_quotas(quotas))
-                .await?;
+            Box::pin(change_quotas(
+                resolver,
+                audit,
+                broker,
+                &context.caller,
+                tenant,
+                changes,
+            ))
+            .await?;
         }
 
         if let Some(is_suspended) = suspended {
@@ -51,16 +59,44 @@ impl Endpoint for ChangeTenant {
     }
 }
 
-/// Returns an account's current quotas with `changes` applied.
-fn changed(
+/// Changes the given quotas of an account, and keeps the others.
+async fn change_quotas(
     resolver: &Resolver,
+    audit: &AuditLog,
+    broker: &Broker,
+    caller: &Caller,
     tenant: TenantId,
     changes: Map<String, Value>,
-) -> Result<AccountQuotas, AdminAnswer> {
+) -> Result<(), AdminAnswer> {
+    // Catch up first, because a follower may still have the quotas from before another operator's change.
+    broker.current_topics().await.map_err(|error| refused(&error))?;
     let present = resolver.look_up(|records| records.tenants.get(&tenant).map(|managed| managed.quotas))?;
-    let mut all = json!(account_quotas(present.unwrap_or_default()));
+    let before = present.unwrap_or_default();
+
+    let mut all = json!(account_quotas(before));
     for (name, limit) in changes {
         all[name] = limit;
     }
-    read(&all.to_string().into())
+    let after = stored_quotas(read::<AccountQuotas>(&all.to_string().into())?);
+
+    let change = if broker.feature_level() >= SAFE_DEFAULTS_LEVEL {
+        OperatorChange::ChangeQuotas {
+            tenant,
+            before: Box::new(before),
+            after: Box::new(after),
+        }
+    } else {
+        OperatorChange::SetQuotas {
+            tenant,
+            quotas: after,
+        }
+    };
+
+    let from = encode(&account_quotas(before));
+    let note = AuditNote {
+        action: "tenant.set_quotas",
+        target: &tenant.to_string(),
+        detail: &format!("from {from} to {}", encode(&account_quotas(after))),
+    };
+    audit.change(caller, note, change).await
 }
