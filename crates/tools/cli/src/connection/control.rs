@@ -1,5 +1,6 @@
 //! Makes single requests to the control port, and converts error responses to failures.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use admin_model::error::AdminError;
@@ -21,6 +22,9 @@ pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(90);
 /// The hint for a server that does not recognize the path of a request.
 pub(super) const UNKNOWN_PATH_HINT: &str =
     "upgrade the server to the version of this command; behind a proxy, check that all paths reach it";
+
+/// Whether the user has confirmed an action that is not sent yet.
+static IS_ACTION_CONFIRMED: AtomicBool = AtomicBool::new(false);
 
 /// The body of an error response.
 #[derive(Deserialize)]
@@ -85,6 +89,19 @@ pub(crate) fn read(
     exchange(REQUEST_TIMEOUT, url, method, path, token, None)
 }
 
+/// Makes the next write carry an id, so that the server performs a confirmed action once even if a proxy repeats it.
+pub(crate) fn expect_confirmed_action() {
+    IS_ACTION_CONFIRMED.store(true, Ordering::Relaxed);
+}
+
+/// Returns a new id if the request is the action that the user has confirmed.
+fn action_id(method: &Method) -> Option<HeaderValue> {
+    if matches!(method, Method::Get) || !IS_ACTION_CONFIRMED.swap(false, Ordering::Relaxed) {
+        return None;
+    }
+    getrandom::u64().ok().map(HeaderValue::from)
+}
+
 fn exchange(
     timeout: Duration,
     url: &Endpoint,
@@ -96,6 +113,9 @@ fn exchange(
     let mut request = client::request(url, &method, path, token);
     if let (Ok(request), Some(region)) = (&mut request, region) {
         request.headers_mut().insert("x-holdfast-region", region);
+    }
+    if let (Ok(request), Some(id)) = (&mut request, action_id(&method)) {
+        request.headers_mut().insert("idempotency-key", id);
     }
 
     let answer = request.map_err(|error| error.to_string());
@@ -177,7 +197,7 @@ pub(crate) fn refusal(url: &Endpoint, status: StatusCode, document: &Value) -> F
     let kind = match status {
         StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Kind::Auth,
         StatusCode::NOT_FOUND => Kind::NotFound,
-        StatusCode::CONFLICT => Kind::Precondition,
+        StatusCode::CONFLICT | StatusCode::PRECONDITION_FAILED => Kind::Precondition,
         StatusCode::BAD_REQUEST => Kind::Usage,
         StatusCode::SERVICE_UNAVAILABLE => Kind::Unavailable,
         _ => Kind::Failed,

@@ -792,6 +792,7 @@ pub(crate) fn name_of(url: &str) -> &str {
 /// Prompts for confirmation of a destructive action. Without a terminal, `--yes` is required. A dry run needs no
 /// confirmation.
 pub(crate) fn confirm(question: &str, yes: bool) -> Result<(), Failure> {
+    control::expect_confirmed_action();
     if yes || dry_run::is_dry_run() {
         return Ok(());
     }
