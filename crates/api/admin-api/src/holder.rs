@@ -143,6 +143,7 @@ impl RelayServer {
                 method,
                 uri,
                 region,
+                job_position,
             } => {
                 let mut request = http::Request::builder().method(method.as_str()).uri(uri);
                 if let Some(region) = region {
@@ -151,7 +152,8 @@ impl RelayServer {
                 let request = request.extension(RelayedAdmission { caller, host, target });
                 let request: Request = request.body(Body::from(body)).ok()?;
                 let service: MethodRouter = any_service(self.router);
-                Some(<MethodRouter as Handler<(), ()>>::call(service, request, ()).await)
+                let response = <MethodRouter as Handler<(), ()>>::call(service, request, ());
+                Some(broker::with_job_position(job_position, response).await)
             }
             RelayedCall::Part { partition, question } => {
                 let Some(state) = self.state.within_if_complete(partition) else {

@@ -20,6 +20,7 @@
 
 mod access;
 mod accounts;
+mod actions;
 mod api;
 mod backups;
 mod checkup;

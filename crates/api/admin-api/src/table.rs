@@ -4,11 +4,14 @@ use std::sync::LazyLock;
 
 use axum::Router;
 use axum::body::Bytes;
+use axum::middleware::from_fn_with_state;
 use axum::response::Response;
 use axum::routing::get;
 use http::{Method, StatusCode, Uri};
 use serde_json::Value;
 
+use crate::actions::guard::{ActionGuard, guard_action};
+use crate::actions::openapi::describe_actions;
 use crate::fanout::{PendingAnswer, Question, answer_relayed};
 use crate::protocol::answer::{AdminAnswer, AdminError, answer, json};
 use crate::protocol::request_context::RequestContext;
@@ -19,7 +22,7 @@ use crate::state::server_state::ServerState;
 /// Defines `TABLE` from a list of endpoint types.
 macro_rules! endpoints {
     ($($subject:ident::$file:ident::$endpoint:ident,)+) => {
-        static TABLE: &[Entry] = &[$(Entry::new::<crate::$subject::endpoints::$file::$endpoint>(stringify!($endpoint)),)+];
+        pub(crate) static TABLE: &[Entry] = &[$(Entry::new::<crate::$subject::endpoints::$file::$endpoint>(stringify!($endpoint)),)+];
 
         #[cfg(test)]
         static FILES: &[&str] = &[$(stringify!($file),)+];
@@ -167,28 +170,40 @@ pub(crate) fn answer_part(
 /// Returns the OpenAPI description of the API, for client generators.
 #[must_use]
 pub fn description() -> Value {
-    crate::routing::description::openapi(TABLE)
+    let mut description = crate::routing::description::openapi(TABLE);
+    describe_actions(&mut description);
+    description
+}
+
+/// Returns the description, which is built at its first use because generating the schemas would slow down every start.
+fn cached_description() -> &'static Value {
+    static DESCRIPTION: LazyLock<Value> = LazyLock::new(description);
+    &DESCRIPTION
 }
 
 /// Returns the router of the API. Its fallback rejects any request that no other router matches.
 pub(crate) fn router(state: ServerState) -> Router {
-    // Built lazily, because few servers are ever asked for the description, and generating the schemas would slow down
-    // every start.
-    static DESCRIPTION: LazyLock<String> = LazyLock::new(|| description().to_string());
     let describe = |uri: Uri| async move {
         match check_query::<Nothing>(&uri) {
-            Ok(()) => json((StatusCode::OK, DESCRIPTION.clone())),
+            Ok(()) => json((StatusCode::OK, cached_description().to_string())),
             Err(refused) => answer(refused),
         }
     };
-    routes()
+
+    let routes = routes();
+    let unguarded = routes.clone().with_state(state.clone());
+    let guard = ActionGuard::new(state.clone(), TABLE, unguarded, cached_description);
+
+    routes
+        .route_layer(from_fn_with_state(guard, guard_action))
         .route("/api/v1/openapi.json", get(describe))
         .method_not_allowed_fallback(no_such_method)
         .fallback(no_such_path)
         .with_state(state)
 }
 
-/// Returns the routes of all endpoints.
+/// Returns the routes of all endpoints, without the guard of actions. A relayed request has passed that guard on the
+/// instance that the client called.
 pub(crate) fn routes() -> Router<ServerState> {
     let routes = TABLE
         .iter()
@@ -246,6 +261,32 @@ The [calls about jobs](jobs.md), and the [calls about groups, archives and repla
 
 With several partitions, any instance answers for all of them. A list that lacks a partition names it in `missing_partitions`. A request
 about nothing but unavailable partitions gets a 503, and so does an export of definitions that would be incomplete.
+
+## Conditions and repeats
+
+An *action* is a request that changes something. Every action takes two optional headers.
+
+**`Holdfast-Expect`** makes the action depend on what you saw. Its value is a percent-encoded JSON object with some fields of the action's
+*subject*, such as `{\"state\":\"quarantined\",\"epoch\":1}` for a job. `x-holdfast-subject` in the OpenAPI description names the `GET` that shows
+each action's subject. A nested object is a subset too, a list must have the same length, a number can be `{\"at_most\":12}`, and an absent field
+equals null. A field that the subject never has, or an action without a subject, gets 400. Use a condition whenever you replace a whole record,
+such as a queue's limits, so that you erase nobody's change.
+
+A job's condition still holds at the moment of the change. Other subjects are checked just before it, so clients of the data port can send
+or receive in between.
+
+**`Idempotency-Key`** gives the action an id of up to 128 ASCII characters. For an hour, a repeat by the same caller does not act again, on any
+node. A repeat waits for the first attempt and gets its response, which the node keeps for 5 minutes. A rejection (4xx) frees the id.
+
+| response | meaning |
+|---|---|
+| 412 `changed` | The subject differs. `error.current` has the present values of the fields that differ. |
+| 409 `already_done` | The action has succeeded, but this node does not have its response. |
+| 409 `outcome_unknown` | The first attempt has not finished, or has failed with 5xx. Check the result before you use a new id. |
+| 409 `id_reused` | The id was used with another method, path, body or condition. |
+
+An id stays in one node's memory if it cannot be stored: on a full disk, during a rolling upgrade, and for an action that works while partition 0
+has no leader.
 
 ## Reading messages
 

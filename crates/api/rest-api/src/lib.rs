@@ -32,6 +32,6 @@ pub use api::{RestApi, failure};
 pub use calls::job_limits::{check_limits, queue_limits};
 pub use calls::schedule_fields::{schedule_body, timing_rejection};
 pub use openapi::{JobCalls, JobOperation};
-pub use routes::{CALLS, job_calls};
+pub use routes::{CALLS, CallRoute, call_routes, job_calls};
 pub use schedules::check_schedule;
 pub use view::{metadata_of, path_change_of};

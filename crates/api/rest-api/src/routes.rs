@@ -118,6 +118,26 @@ pub(crate) fn routes_of(family: Family) -> impl Iterator<Item = &'static Route> 
     TABLE.iter().filter(move |route| family_of(route.path) == family)
 }
 
+/// The name, the method and the path template of a call.
+#[derive(Debug, Clone, Copy)]
+pub struct CallRoute {
+    /// The name, as in [`CALLS`].
+    pub name: &'static str,
+    /// The HTTP method.
+    pub method: &'static str,
+    /// The path, with variables such as `{queue}`.
+    pub path: &'static str,
+}
+
+/// Returns the routes of all calls, in the order in which a request is matched.
+pub fn call_routes() -> impl Iterator<Item = CallRoute> {
+    TABLE.iter().map(|route| CallRoute {
+        name: route.name,
+        method: route.method,
+        path: route.path,
+    })
+}
+
 /// Returns the OpenAPI description of the job calls.
 pub fn job_calls() -> JobCalls {
     JobCalls::from_routes(routes_of(Family::Jobs))

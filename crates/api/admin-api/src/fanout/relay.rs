@@ -22,6 +22,7 @@ use futures_util::StreamExt;
 use futures_util::stream;
 use http::{HeaderName, HeaderValue, StatusCode};
 use instances::{Instance, PartitionHolder, Service};
+use queue_core::JobPosition;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
@@ -62,6 +63,9 @@ pub(crate) enum RelayedCall {
         method: String,
         uri: String,
         region: Option<String>,
+        /// The position that an action on one job requires; only from feature level 27 on.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        job_position: Option<JobPosition>,
     },
     Part {
         partition: PartitionId,

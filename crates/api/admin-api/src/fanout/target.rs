@@ -64,6 +64,7 @@ pub(crate) async fn carry_out(
         method: head.method.to_string(),
         uri: head.uri.to_string(),
         region: region.map(str::to_owned),
+        job_position: broker::job_position(),
     };
     let is_relayed = head.extensions.get::<RelayedAdmission>().is_some();
 

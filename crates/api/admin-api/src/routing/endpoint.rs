@@ -107,6 +107,14 @@ pub(crate) struct Call<E: Endpoint> {
     pub(crate) is_resumed: bool,
 }
 
+/// Request extension with a caller that this node has already authenticated. Clients cannot set extensions.
+#[derive(Debug, Clone)]
+pub(crate) struct Identified {
+    pub(crate) caller: Caller,
+    /// The fence that [`admit`] has returned.
+    pub(crate) fence: Option<u64>,
+}
+
 /// The path, query or body of a request.
 pub(crate) trait Input: DeserializeOwned + JsonSchema + Send {}
 
@@ -177,6 +185,15 @@ impl Entry {
         }
     }
 
+    /// Returns the least role that may call the endpoint, or `None` if no credentials are needed.
+    pub(crate) fn least_role(&self) -> Option<Role> {
+        if self.access == Access::Backup {
+            Some(Role::Backup)
+        } else {
+            self.access.role()
+        }
+    }
+
     /// Returns the axum handler for the endpoint's method.
     pub(crate) fn route(&'static self) -> MethodRouter<ServerState> {
         let method = MethodFilter::try_from(self.method.clone()).expect("axum knows the methods of REST");
@@ -192,9 +209,8 @@ async fn serve(entry: &'static Entry, state: ServerState, request: Request) -> R
     let region = head.headers.get(REGION);
     context.region = region.and_then(|region| region.to_str().ok()?.parse().ok());
 
-    let of_backups = (entry.access == Access::Backup).then_some(Role::Backup);
     let mut fence = None;
-    if let Some(role) = of_backups.or(entry.access.role()) {
+    if let Some(role) = entry.least_role() {
         match admit(&state, &mut context, &mut head, role).await {
             Ok(admitted) => fence = admitted,
             Err(refused) => return answer(refused),
@@ -250,21 +266,22 @@ pub(crate) async fn admit(
     role: Role,
 ) -> Result<Option<u64>, AdminAnswer> {
     let mut fence = None;
-    match head.extensions.get::<RelayedAdmission>().cloned() {
-        Some(relayed) => (context.caller, context.host) = (relayed.caller, relayed.host),
-        None => {
-            let gate: Gate = state.service();
+    if let Some(relayed) = head.extensions.get::<RelayedAdmission>().cloned() {
+        (context.caller, context.host) = (relayed.caller, relayed.host);
+    } else if let Some(identified) = head.extensions.get::<Identified>().cloned() {
+        (context.caller, fence) = (identified.caller, identified.fence);
+    } else {
+        let gate: Gate = state.service();
+        context.caller = gate.identify_slowly(&head.headers, &head.extensions).await?;
+        if context.caller.is_person {
+            // Catch up and authenticate again, because the operator may have been removed by an entry that this node
+            // has not applied.
+            fence = state
+                .broker()
+                .refresh_rights()
+                .await
+                .map_err(|error| refused(&error))?;
             context.caller = gate.identify_slowly(&head.headers, &head.extensions).await?;
-            if context.caller.is_person {
-                // Catch up and authenticate again, because the operator may have been removed by an entry that this
-                // node has not applied.
-                fence = state
-                    .broker()
-                    .refresh_rights()
-                    .await
-                    .map_err(|error| refused(&error))?;
-                context.caller = gate.identify_slowly(&head.headers, &head.extensions).await?;
-            }
         }
     }
 

@@ -1,0 +1,194 @@
+//! Actions that carry what their caller saw, and an id.
+
+use std::thread;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use harness::cluster::Trio;
+use harness::{Admin, Server};
+use serde_json::{Value, json};
+
+const ACCOUNT: &str = "/tenants/000000000000";
+
+fn expecting(admin: &Admin, fields: &Value) -> Admin {
+    let encoded: String = fields
+        .to_string()
+        .bytes()
+        .map(|byte| format!("%{byte:02X}"))
+        .collect();
+    admin.clone().header("holdfast-expect", &encoded)
+}
+
+fn with_id(admin: &Admin, id: &str) -> Admin {
+    admin.clone().header("idempotency-key", id)
+}
+
+/// Makes a request that must be rejected with this status and code, and returns the error.
+fn rejected(admin: &Admin, request: &str, input: &Value, (status, code): (u16, &str)) -> Result<Value> {
+    let (found, document) = admin.try_call(request, input)?;
+    ensure!(
+        found == status && document["error"]["code"] == code,
+        "{request}: {found} {document}"
+    );
+    Ok(document["error"].clone())
+}
+
+fn claim(admin: &Admin, queue: &str) -> Result<Value> {
+    let claimed = admin.post(&format!("{ACCOUNT}/claims/{queue}"), json!({}))?;
+    let lease = claimed.pointer("/jobs/0/lease");
+    lease.cloned().with_context(|| format!("no job in {claimed}"))
+}
+
+fn send() -> (String, Value) {
+    let input = json!({ "QueueUrl": "orders", "MessageBody": "one" });
+    (format!("POST {ACCOUNT}/sqs/SendMessage"), input)
+}
+
+fn visible(admin: &Admin) -> Result<Value> {
+    Ok(admin.get("/queues/000000000000/orders")?["visible"].clone())
+}
+
+#[test]
+fn an_action_on_a_job_that_has_moved_on_is_rejected() -> Result<()> {
+    let server = Server::dev()?;
+    let admin = server.admin();
+    for queue in ["exports", "flows"] {
+        server.sqs().create_queue(queue, json!({}))?;
+        admin.put(&format!("{ACCOUNT}/jobs/{queue}/a"), json!({ "payload": 1 }))?;
+    }
+
+    // Somebody replays a quarantined job while a dialog offers to discard it.
+    let job = format!("{ACCOUNT}/jobs/exports/a");
+    let failure = json!({ "lease": claim(&admin, "exports")?, "class": "permanent", "code": "broken" });
+    let failed = admin.post(&format!("{job}/fail"), failure)?;
+    let confirmed = expecting(
+        &admin,
+        &json!({ "state": "quarantined", "epoch": failed["epoch"] }),
+    );
+    confirmed.post(&format!("{job}/replay"), json!({}))?;
+
+    let error = rejected(
+        &confirmed,
+        &format!("POST {job}/discard"),
+        &json!({}),
+        (412, "changed"),
+    )?;
+    assert_eq!(error["current"]["state"], "queued");
+    assert_eq!(admin.get(&job)?["state"], "queued");
+    let notes = admin.get("/audit")?.to_string();
+    ensure!(notes.contains("job.discard"), "{notes}");
+
+    // A sleep ends while a dialog offers to end it.
+    let job = format!("{ACCOUNT}/jobs/flows/a");
+    let wait = |name: &str, target: &str| -> Result<Admin> {
+        let wait = json!({ "lease": claim(&admin, "flows")?, "name": name, "for": target, "seconds": 60 });
+        admin.post(&format!("{job}/wait"), wait)?;
+        Ok(expecting(
+            &admin,
+            &json!({ "state": "waiting", "waiting_for": { "name": name } }),
+        ))
+    };
+    let sleeping = wait("nap", "time")?;
+    server.advance(Duration::from_secs(61))?;
+    let awaiting = wait("approval", "signal")?;
+
+    let error = rejected(
+        &sleeping,
+        &format!("POST {job}/run"),
+        &json!({}),
+        (412, "changed"),
+    )?;
+    assert_eq!(error["current"]["waiting_for"]["name"], "approval");
+    awaiting.put(&format!("{job}/signals/approval"), json!({}))?;
+    Ok(())
+}
+
+#[test]
+fn a_condition_is_checked_or_rejected_but_never_ignored() -> Result<()> {
+    let server = Server::dev()?;
+    server.sqs().create_queue("orders", json!({}))?;
+    let admin = server.admin();
+    let (request, input) = send();
+    admin.call(&request, input)?;
+
+    let purge = format!("POST {ACCOUNT}/sqs/PurgeQueue");
+    let queue = json!({ "QueueUrl": "orders" });
+    let at_most = |count: u64| expecting(&admin, &json!({ "visible": { "at_most": count } }));
+    let misspelt = expecting(&admin, &json!({ "visibel": null }));
+
+    rejected(&at_most(0), &purge, &queue, (412, "changed"))?;
+    rejected(&misspelt, &purge, &queue, (400, "invalid"))?;
+    rejected(
+        &at_most(1),
+        "POST /tenants",
+        &json!({ "name": "acme" }),
+        (400, "invalid"),
+    )?;
+    assert_eq!(visible(&admin)?, 1);
+    at_most(1).call(&purge, queue)?;
+
+    // A form that replaces a whole record does not erase another operator's change.
+    let limits = format!("PUT {ACCOUNT}/limits/orders");
+    let form = expecting(
+        &admin,
+        &json!({ "concurrency": null, "concurrency_per_group": null }),
+    );
+    form.call(&limits, json!({ "concurrency": 3 }))?;
+    let error = rejected(
+        &form,
+        &limits,
+        &json!({ "concurrency_per_group": 1 }),
+        (412, "changed"),
+    )?;
+    assert_eq!(error["current"], json!({ "concurrency": 3 }));
+    Ok(())
+}
+
+#[test]
+fn an_action_with_an_id_is_performed_once_even_across_a_restart() -> Result<()> {
+    let mut server = Server::dev()?;
+    let once = with_id(&server.admin(), "one");
+    let (request, input) = send();
+
+    // The rejection frees the id.
+    ensure!(once.try_call(&request, &input)?.0 == 404);
+    server.sqs().create_queue("orders", json!({}))?;
+
+    let (first, second) = thread::scope(|scope| {
+        let other = scope.spawn(|| once.call(&request, input.clone()));
+        (once.call(&request, input.clone()), other.join().unwrap())
+    });
+    assert_eq!(first?, second?);
+
+    let other = json!({ "QueueUrl": "orders", "MessageBody": "two" });
+    rejected(&once, &request, &other, (409, "id_reused"))?;
+
+    server.restart()?;
+    rejected(
+        &with_id(&server.admin(), "one"),
+        &request,
+        &input,
+        (409, "already_done"),
+    )?;
+    assert_eq!(visible(&server.admin())?, 1);
+    Ok(())
+}
+
+#[test]
+fn an_action_is_not_repeated_through_another_node() -> Result<()> {
+    let trio = Trio::form()?;
+    let leader = trio.leader()?;
+    let admin = |offset: usize| trio.nodes[(leader + offset) % 3].admin().retrying();
+    admin(1).post(
+        &format!("{ACCOUNT}/sqs/CreateQueue"),
+        json!({ "QueueName": "orders" }),
+    )?;
+
+    let (request, input) = send();
+    let once = |offset: usize| with_id(&expecting(&admin(offset), &json!({ "visible": 0 })), "one");
+    once(1).call(&request, input.clone())?;
+
+    rejected(&once(2), &request, &input, (409, "already_done"))?;
+    assert_eq!(visible(&admin(0))?, 1);
+    Ok(())
+}
