@@ -35,7 +35,7 @@ pub use handle::{
     Actor, ArchivedMessage, AttemptCount, AuditedChange, Broker, DamagedContent, DeadLetterOwners,
     ForwardingNode, FoundMessages, FrozenContent, FrozenState, JobContent, Listing, PEEK_BYTES_MAX, PartPage,
     PeekedMessage, ReceiveOptions, ReceivedBatch, Retry, Right, Take, collect_changes, dry_run, has_written,
-    must_repeat, rejection_texts, schedule_changes, track_call,
+    job_position, must_repeat, rejection_texts, schedule_changes, track_call, with_job_position,
 };
 pub use maintenance::{OsProcess, Peers, Process, Work};
 pub use offline::{

@@ -52,6 +52,7 @@ const ARCHIVES: u8 = 27;
 const SIGN_OUTS: u8 = 28;
 const WORKER_STATES: u8 = 29;
 const DROPPED_SECONDS: u8 = 30;
+const ACTION_IDS: u8 = 31;
 const AUDIT_LOG: u8 = 32;
 
 /// The decoded optional sections of a snapshot. The `BTreeMap` holds the state of selective move tasks, keyed by task
@@ -184,6 +185,9 @@ fn write_last_of_operations(out: &mut dyn Write, operations: &Operations) -> io:
     if let Some(seconds) = &operations.dropped_seconds {
         write_value(out, DROPPED_SECONDS, seconds)?;
     }
+    if !operations.action_ids.is_empty() {
+        write_value(out, ACTION_IDS, &*operations.action_ids)?;
+    }
     if operations.note_index.is_used() {
         write_value(
             out,
@@ -236,6 +240,7 @@ pub(crate) fn read(
             ORIGINS => operations.origins = Arc::new(read_value(decoder)?),
             OPERATOR_EXPIRIES => operations.operator_expiries = Arc::new(read_value(decoder)?),
             SIGN_OUTS => operations.sign_outs = Arc::new(read_value(decoder)?),
+            ACTION_IDS => operations.action_ids = Arc::new(read_value(decoder)?),
             DROPPED_SECONDS => operations.dropped_seconds = Some(read_value(decoder)?),
             AUDIT_LOG => read_audit_log(decoder, operations)?,
             RETENTION_PAUSES => operations.retention_pauses = Arc::new(read_value(decoder)?),

@@ -115,6 +115,7 @@ impl Broker {
             Some(begun) => Some(begun.await),
             None => None,
         };
+        call::attach_position(&mut request);
 
         if self.resources().keyring.encrypts()
             && (request.free_bytes() > 0 || request.has_plain_texts())
