@@ -13,6 +13,7 @@ mod parts;
 mod setback;
 mod state;
 mod steps;
+mod suspensions;
 mod undos;
 mod wait_reason;
 mod waits;
@@ -41,6 +42,7 @@ pub use parts::{PartState, Record};
 pub use setback::LEASE_EXPIRED;
 pub(crate) use setback::Setback;
 pub use state::State;
+pub use suspensions::{RunEffect, Suspension, WaitOutcome, WaitType};
 pub use wait_reason::{CurrentWait, WaitReason};
 
 /// The error code of an attempt that has exceeded its timeout.

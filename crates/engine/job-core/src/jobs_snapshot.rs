@@ -76,6 +76,14 @@ pub struct Group<'a> {
     pub id: &'a str,
 }
 
+impl Replay {
+    /// Returns whether the replay's filter matches a quarantine group that had jobs when the replay started.
+    pub fn takes_jobs_of(&self, group: &Group<'_>) -> bool {
+        let matches = |code| self.plan.filter.matches(code, group.kind, group.payload_version);
+        group.first <= self.started && (matches(group.code) || matches(group.error_code))
+    }
+}
+
 /// The fields of a row that follow its [`Head`], in their stored order.
 #[derive(Deserialize)]
 pub(crate) struct Detail<'a> {

@@ -43,7 +43,7 @@ mod timeline;
 mod timing;
 mod workflow;
 
-pub use action::{Action, Pick};
+pub use action::{Action, Pick, SkipReason};
 pub use backoff::Backoff;
 pub use checkpoint::Checkpoint;
 pub use coverage::{Advance, Coverage, Span};
@@ -52,7 +52,7 @@ pub use error_history::{EarlierError, OUT_OF_ATTEMPTS};
 pub use extras::{Extras, Output, Progress, Replacement, UniqueKey, UniqueUntil};
 pub use failure::{ErrorDetail, Failure, FailureClass};
 pub use families::PartSearch;
-pub use job::{CurrentWait, EXPIRED, Hooks, WaitReason};
+pub use job::{CurrentWait, EXPIRED, Hooks, RunEffect, Suspension, WaitOutcome, WaitReason, WaitType};
 pub use job::{EventRefusal, Job, LEASE_EXPIRED, Moment, PartState, Record, ResultRef, State, Verdict};
 pub use jobs_snapshot::{Counts, Group, JobsSnapshot, Quarantine, Search, contains};
 pub use lease::Lease;
@@ -74,7 +74,7 @@ pub use submission::{
 pub use timeline::{Event, EventKind, Timeline};
 pub use timing::{MissedTicks, Overlap, Rule, Timing};
 pub use workflow::{
-    CANCELLED, EventSource, Family, ForgetPhase, Order, Parent, PartKey, PartTotals, PartType, PathChange,
-    PendingWait, ROLLBACK_OF_CANCEL, ROLLBACK_PREFIX, RunState, SendId, Seniority, StepReport, StepRetry,
-    StepState, UNDO_PREFIX, UndoReport, Wait, WaitFor, Workflow,
+    ABANDONED, CANCELLED, EventSource, Family, ForgetPhase, Order, Parent, PartKey, PartTotals, PartType,
+    PathChange, PendingWait, ROLLBACK_OF_CANCEL, ROLLBACK_PREFIX, RunState, SendId, Seniority, StepReport,
+    StepRetry, StepState, UNDO_PREFIX, UndoReport, Wait, WaitFor, Workflow,
 };

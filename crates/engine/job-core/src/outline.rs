@@ -11,7 +11,7 @@ use types::WallTime;
 
 use crate::jobs_snapshot::{Detail, Groups, contains};
 use crate::row::Head;
-use crate::{Filter, Home, Job, JobsSnapshot, Quarantine, Row, State};
+use crate::{Filter, Home, Job, JobsSnapshot, Quarantine, Row, State, Word};
 
 type Chunk = Vec<Option<Arc<[u8]>>>;
 
@@ -55,12 +55,24 @@ pub struct Selection {
     pub filter: Filter,
     /// Only jobs whose id contains this text, ignoring case.
     pub text: String,
+    /// Only jobs that the schedule with this name has submitted.
+    pub schedule: Option<Word>,
+    /// Whether to list only jobs that have unread messages.
+    pub has_unread: bool,
     /// Only jobs that sort before this position, meaning older jobs.
     pub before: Option<Position>,
     /// Whether to list only jobs that have not ended. Quarantined jobs count as unfinished.
     pub is_unfinished: bool,
     /// Whether to list the job whose attempt started first at the top, instead of the newest job.
     pub is_by_running_time: bool,
+}
+
+impl Selection {
+    /// Returns whether a job meets the criteria that can only be checked in a decoded row.
+    pub(crate) fn matches_extras(&self, job: &Job) -> bool {
+        (self.schedule.is_none() || self.schedule == job.extras().schedule)
+            && (!self.has_unread || job.unread_messages() > 0)
+    }
 }
 
 /// A worker that holds running jobs of a queue.
@@ -91,10 +103,13 @@ impl Outline {
             state,
             filter,
             text,
+            schedule,
+            has_unread,
             before,
             is_unfinished,
             is_by_running_time,
         } = selection;
+        let reads_extras = schedule.is_some() || *has_unread;
 
         let mut chunks = self.chunks(snapshot, homes, *state);
         chunks.retain(|(_, block, _)| before.is_none_or(|before| block.oldest <= before.created));
@@ -132,6 +147,7 @@ impl Outline {
                 };
                 let position = Position { created, row };
                 if before.is_none_or(|before| position < before)
+                    && (!reads_extras || selection.matches_extras(&Row::read(bytes).job))
                     && test.is_none_or(|test| test(head.home, &Row::read(bytes).job))
                 {
                     kept.push(Reverse((position, bytes)));

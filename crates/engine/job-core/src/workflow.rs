@@ -14,7 +14,7 @@ use types::{QueueName, Timestamp};
 
 use crate::name::{JobId, PartName};
 pub use account_capacity::{ForgetPhase, Seniority};
-pub use cleanup::CANCELLED;
+pub use cleanup::{ABANDONED, CANCELLED};
 pub(crate) use cleanup::{CancelledGroup, Cleanup};
 pub(crate) use inbox::Inbox;
 pub use inbox::SendId;

@@ -65,6 +65,7 @@ pub use base::vectors::RestoreError;
 pub use error::{QueueError, Quota};
 pub use jobs::call::{JobAnswer, JobCall, JobChange, JobSummary};
 pub use jobs::claimant::Claimant;
+pub use jobs::rewind::RewindLimit;
 pub use jobs::schedule::{
     JobTemplate, OverdueTick, Schedule, ScheduleAnswer, ScheduleChange, ScheduleDefinition, ScheduleError,
     ScheduleKey, SchedulePage, ScheduleStep,
@@ -133,6 +134,7 @@ pub use topics::topic::{
 };
 pub use views::archives::{ArchiveView, ReplayView, TargetBacklog};
 pub use views::blocked_group::{BlockedGroup, HeadState};
+pub use views::held_groups::{HeldGroup, HeldGroups};
 pub use views::job_backlog::{Hold, JobBacklog, JobHolds};
 pub use views::oldest_job_worker::OldestJobWorker;
 pub use views::scan::{LocatedMessage, Retries, WEBHOOK_LEASE_SECONDS};

@@ -29,13 +29,14 @@ pub struct FoundMessages {
 }
 
 impl Broker {
-    /// Finds the message with this id in the wanted queues. For the id of a published message, finds its copies.
+    /// Finds the messages in the wanted queues whose ids start with `prefix`, which is in lower case and may be a whole
+    /// id. For the id of a published message, finds its copies.
     ///
-    /// The search starts at slot `first`. It stops at a message whose own id is `id`, after `max` matches, or when
+    /// The search starts at slot `first`. It stops at a message whose own id is `prefix`, after `max` matches, or when
     /// `time` has passed.
     pub async fn find_message(
         &self,
-        id: MessageId,
+        prefix: &str,
         is_wanted: &(dyn Fn(&QueueKey) -> bool + Sync),
         first: Slot,
         (max, time): (usize, Duration),
@@ -71,12 +72,13 @@ impl Broker {
                     via => via.message_id(sent),
                 });
 
-                if shown == id || sent == id {
+                let matches = |id: MessageId| id.to_text().starts_with(prefix.as_bytes());
+                if matches(shown) || matches(sent) {
                     found
                         .messages
                         .push((message.queue.clone(), message.sequence, shown));
                 }
-                if shown == id || found.messages.len() == max {
+                if shown.to_text().as_slice() == prefix.as_bytes() || found.messages.len() == max {
                     return Ok(found);
                 }
             }

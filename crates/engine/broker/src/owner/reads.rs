@@ -76,6 +76,14 @@ impl<R> Owner<R> {
         Reply::JobHolds(keys.iter().map(|key| holds(key).unwrap_or_default()).collect())
     }
 
+    fn group_backlogs(&self, key: &QueueKey, names: &[String]) -> Reply {
+        let waiting = |name: &String| {
+            self.partition
+                .waiting_in_group(self.partition.queue_id(key)?, name)
+        };
+        Reply::GroupBacklogs(names.iter().map(waiting).collect())
+    }
+
     fn move_tasks(&self, source: &QueueKey, max: usize) -> Reply {
         match self.partition.queue_id(source) {
             Some(id) => {
@@ -272,6 +280,7 @@ impl<R> Owner<R> {
             }
             LocalRead::Clock => Reply::Clock(self.clock.now(self.monotonic)),
             LocalRead::JobHolds(keys) => self.job_holds(&keys),
+            LocalRead::GroupBacklogs(key, names) => self.group_backlogs(&key, &names),
             LocalRead::Jobs => Reply::JobsSnapshot(
                 self.shown
                     .jobs

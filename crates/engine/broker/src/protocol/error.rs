@@ -85,6 +85,7 @@ impl From<Reply> for BrokerError {
             | Reply::Limits(_)
             | Reply::JobsSnapshot(_)
             | Reply::JobHolds(_)
+            | Reply::GroupBacklogs(_)
             | Reply::Restored(_)
             | Reply::Schedule(_)
             | Reply::Schedules(_)

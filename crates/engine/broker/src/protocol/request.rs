@@ -438,6 +438,8 @@ pub enum LocalRead {
     Jobs,
     /// The pauses, limits and holds of these queues, in the same order. A missing queue has none.
     JobHolds(Vec<QueueKey>),
+    /// The numbers of waiting messages in these groups of a queue, in the same order.
+    GroupBacklogs(QueueKey, Vec<String>),
     /// The content of a job's message, in the same form as [`LocalRead::Contents`].
     JobContent(QueueKey, JobId),
     /// The output of a job, in the same form as [`LocalRead::Contents`].
@@ -484,6 +486,7 @@ impl LocalRead {
             | Self::Clock
             | Self::Archives(_)
             | Self::JobHolds(_)
+            | Self::GroupBacklogs(..)
             | Self::Jobs => None,
         }
     }
@@ -604,6 +607,7 @@ pub enum Reply {
     Limits(LimitsStatus),
     JobsSnapshot(SharedView<JobsSnapshot>),
     JobHolds(Vec<JobHolds>),
+    GroupBacklogs(Vec<Option<u64>>),
     Schedule(Box<ScheduleAnswer>),
     Schedules(SchedulePage),
     OverdueTicks(Vec<OverdueTick>),
@@ -675,6 +679,7 @@ answers! {
     Limits: LimitsStatus,
     JobsSnapshot: SharedView<JobsSnapshot>,
     JobHolds: Vec<JobHolds>,
+    GroupBacklogs: Vec<Option<u64>>,
     Schedule: Box<ScheduleAnswer>,
     Schedules: SchedulePage,
     OverdueTicks: Vec<OverdueTick>,

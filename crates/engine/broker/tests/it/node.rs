@@ -287,6 +287,7 @@ pub(crate) fn received(reply: Reply) -> Vec<TakenMessage> {
         | Reply::Enqueued(_)
         | Reply::Entries(_)
         | Reply::JobHolds(_)
+        | Reply::GroupBacklogs(_)
         | Reply::Moved(_)
         | Reply::Published(_)
         | Reply::Job(_)

@@ -132,6 +132,12 @@ impl Job {
         self.workflow().map_or(0, |workflow| workflow.run.acted_on)
     }
 
+    /// Returns whether a replay keeps the recorded failure of the step with this sequence number, so that the handler
+    /// sees that failure again.
+    pub fn keeps_failure(&self, sequence: u32) -> bool {
+        sequence <= self.acted_on() || self.was_cut_off() || self.is_undoing_cancel()
+    }
+
     /// Notes that the handler has acted on the workflow records up to sequence number `seen`, by adding a part or
     /// beginning a wait.
     pub fn act(&mut self, seen: u32) {

@@ -15,7 +15,7 @@ use crate::families::{Chore, PartSearch};
 use crate::name::PartName;
 use crate::row::Mark;
 use crate::workflow::{Family, Order, Parent, PartKey, PartTotals, PartType, Wait};
-use crate::{CANCELLED, EventRefusal, Failure, Home, Job, Record, Row, RowId, State};
+use crate::{CANCELLED, EventRefusal, Failure, Home, Job, PartState, Record, Row, RowId, State};
 
 /// The follow-up for the caller after one step of background work on workflows. The caller owns the messages, so the
 /// ledger cannot do this work itself.
@@ -349,6 +349,39 @@ impl Ledger {
             self.free(id);
             self.changed_queues.push(parent.home);
         }
+    }
+
+    /// Frees a job's steps and timeouts from the sequence number `first` on, and drops the job's pending waits and
+    /// unfinished steps. Received signals stay, because their senders do not repeat them.
+    pub fn rewind(&mut self, parent: RowId, first: u32) {
+        let Row { home, job, .. } = self.read(parent);
+        let before = first.saturating_sub(1);
+
+        let mut dropped = Vec::new();
+        for kind in [PartType::Step, PartType::Timer, PartType::Signal] {
+            let search = PartSearch {
+                only: Some((kind, Box::default())),
+                after: None,
+                since: Some(before),
+            };
+            let is_dropped = |id: &RowId| {
+                kind != PartType::Signal || self.read(*id).job.part_state() == PartState::TimedOut
+            };
+            dropped.extend(self.parts(&job, &search).filter(is_dropped));
+        }
+        for id in dropped {
+            self.free(id);
+        }
+
+        self.rewrite(parent, |job| {
+            job.change_workflow(|workflow| {
+                workflow.run.acted_on = workflow.run.acted_on.min(before);
+                workflow.run.set = None;
+                workflow.run.woken_by = None;
+                workflow.steps.clear();
+            });
+        });
+        self.changed_queues.push(home);
     }
 
     /// Applies `change` to a job without adding an event. The change must leave the job's state as it is.

@@ -8,6 +8,8 @@ use super::PartName;
 
 /// The error code of a call that a cancel has interrupted, and of a handler that has ended because of the cancel.
 pub const CANCELLED: &str = "cancelled";
+/// The error code of a call that the handler has cancelled itself.
+pub const ABANDONED: &str = "abandoned";
 
 /// The phase of a job whose handler cleans up after a cancel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

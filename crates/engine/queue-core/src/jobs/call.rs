@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use job_core::{Action, Counts, EventRefusal, Home, Job, JobId, Replay, Word};
+use job_core::{Action, Counts, EventRefusal, Home, Job, JobId, PartName, Replay, Word};
 use serde::{Deserialize, Serialize};
 use types::WallTime;
 
@@ -90,6 +90,14 @@ pub enum JobChange {
         stamp: Option<u64>,
         /// Whether the replay is rejected for a child job that its parent no longer needs.
         is_if_wanted: bool,
+    },
+    /// Drops a quarantined workflow's records from a failed step on, so that the next run repeats that step. Requires
+    /// feature level 27.
+    Rewind {
+        /// The failed step.
+        step: PartName,
+        /// Whether the job is replayed too. A replay with a new payload is a command of its own.
+        replays: bool,
     },
 }
 

@@ -3,6 +3,7 @@
 
 pub(crate) mod call;
 pub(crate) mod claimant;
+pub(crate) mod rewind;
 pub(crate) mod schedule;
 pub(crate) mod schedule_table;
 pub(crate) mod success;

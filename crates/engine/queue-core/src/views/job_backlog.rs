@@ -6,6 +6,7 @@ use std::sync::Arc;
 use job_core::{Job, State, WaitReason};
 use types::{QueueId, Timestamp};
 
+use super::held_groups::HeldGroups;
 use crate::queues::worker_state::WorkerState;
 use crate::{Partition, Queue, Quota};
 
@@ -82,7 +83,8 @@ pub struct JobHolds {
     /// Number of queued jobs whose delay has not ended.
     pub scheduled: u64,
     of_queue: Option<WaitReason>,
-    groups: Option<Arc<WorkerState>>,
+    /// The throttles, if any group is blocked, with the time at which they were read.
+    groups: Option<(Arc<WorkerState>, Timestamp)>,
 }
 
 impl JobHolds {
@@ -92,8 +94,17 @@ impl JobHolds {
         let is_blocked = self
             .groups
             .as_ref()
-            .is_some_and(|state| state.throttles.is_blocked(group));
+            .is_some_and(|(state, _)| state.throttles.is_blocked(group));
         self.of_queue.or(is_blocked.then_some(WaitReason::Limit))
+    }
+
+    /// Returns the first `max` held groups whose names sort after `after`. Reads the throttle of every group, so it must
+    /// not run on the thread of the partition's owner.
+    pub fn held_groups(&self, after: Option<&str>, max: usize) -> HeldGroups {
+        match &self.groups {
+            Some((state, now)) => HeldGroups::new(&state.throttles, *now, after, max),
+            None => HeldGroups::default(),
+        }
     }
 }
 
@@ -140,7 +151,8 @@ impl Partition {
                 .record
                 .worker_state
                 .clone()
-                .filter(|_| queue.has_blocked_groups()),
+                .filter(|_| queue.has_blocked_groups())
+                .map(|state| (state, now)),
         })
     }
 

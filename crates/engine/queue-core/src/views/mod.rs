@@ -3,6 +3,7 @@
 pub(crate) mod archives;
 pub(crate) mod blocked_group;
 mod due;
+pub(crate) mod held_groups;
 pub(crate) mod job_backlog;
 pub(crate) mod oldest_job_worker;
 pub(crate) mod scan;

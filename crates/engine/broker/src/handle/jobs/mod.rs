@@ -59,7 +59,12 @@ impl Broker {
                 }
             )
         );
-        if holds_group || matches!(call.step, JobChange::ReplayAcceptingPath { .. }) {
+        if holds_group
+            || matches!(
+                call.step,
+                JobChange::ReplayAcceptingPath { .. } | JobChange::Rewind { .. }
+            )
+        {
             self.require_level(SAFE_DEFAULTS_LEVEL)?;
         }
 
@@ -129,6 +134,18 @@ impl Broker {
     /// Returns the pauses, limits and holds of queues in this handle's partition, as this node has applied them.
     pub async fn job_holds(&self, keys: Vec<QueueKey>) -> Result<Vec<JobHolds>, BrokerError> {
         self.route().read_local(LocalRead::JobHolds(keys)).await
+    }
+
+    /// Returns the number of waiting messages in each of these groups of a queue in this handle's partition, as this
+    /// node has applied them.
+    pub async fn group_backlogs(
+        &self,
+        key: QueueKey,
+        names: Vec<String>,
+    ) -> Result<Vec<Option<u64>>, BrokerError> {
+        self.route()
+            .read_local(LocalRead::GroupBacklogs(key, names))
+            .await
     }
 
     /// Returns the decrypted content of a job's message. Returns `None` once the job has ended, or if the content is

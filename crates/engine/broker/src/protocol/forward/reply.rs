@@ -95,6 +95,7 @@ fn kind_of(reply: &Reply) -> u8 {
         | Reply::Withheld(_)
         | Reply::Parts(_)
         | Reply::JobHolds(_)
+        | Reply::GroupBacklogs(_)
         | Reply::JobsSnapshot(_) => kind::NONE,
         Reply::Refused(_) => kind::REFUSED,
         Reply::Unknown => kind::UNKNOWN,
@@ -189,6 +190,7 @@ pub fn encode_reply(reply: &Reply) -> Vec<u8> {
         | Reply::Withheld(_)
         | Reply::Parts(_)
         | Reply::JobHolds(_)
+        | Reply::GroupBacklogs(_)
         | Reply::JobsSnapshot(_) => {}
     }
 

@@ -8,6 +8,7 @@ use job_core::{
 };
 use types::{QueueId, Slot, Timestamp};
 
+use super::rewind::rewind;
 use crate::jobs::call::{JobAnswer, JobCall, JobChange};
 use crate::jobs::worker_report::WorkerReport;
 use crate::messages::header::{ANSWERED, Delivery};
@@ -33,6 +34,7 @@ pub(in crate::commands) fn apply(
         | JobChange::ReplayAfresh
         | JobChange::ReplayIfWanted { .. }
         | JobChange::ReplayAcceptingPath { .. }
+        | JobChange::Rewind { .. }
         | JobChange::Discard { .. }
         | JobChange::Run
         | JobChange::Wake
@@ -56,8 +58,10 @@ fn apply_unleased_change(
     change: &JobChange,
 ) -> Result<JobAnswer, QueueError> {
     let row = partition.known_job(queue, id).ok_or(QueueError::NoSuchJob)?;
-    if matches!(change, JobChange::Replay | JobChange::ReplayAfresh)
-        && partition.jobs.state(row) == State::Quarantined
+    if matches!(
+        change,
+        JobChange::Replay | JobChange::ReplayAfresh | JobChange::Rewind { .. }
+    ) && partition.jobs.state(row) == State::Quarantined
         && partition.has_lost_key(queue, row)
     {
         return Err(QueueError::JobConflict);
@@ -66,6 +70,7 @@ fn apply_unleased_change(
     let refused = match change {
         JobChange::Replay => partition.replay_job(row, queue),
         JobChange::ReplayAfresh => partition.replay_job_afresh(row, queue),
+        JobChange::Rewind { step, replays } => partition.rewind_job(row, queue, step, *replays),
         JobChange::Cancel { is_forced } => partition.cancel_job(row, *is_forced),
         JobChange::Discard { code } => partition.change_job(row, |job, now| job.discard(code.clone(), now)),
         JobChange::Run => partition.run_job_now(row),
@@ -73,7 +78,7 @@ fn apply_unleased_change(
             let job = partition.jobs.read(row).job;
             // A bulk "run now" is meant for jobs that wait for a retry. Running a job that is in a workflow wait would
             // time that wait out permanently, unless a step waits for its retry.
-            let times_out = *action == Action::Run && job.awaited().is_some() && !job.awaits_retry();
+            let times_out = action.skip_reason(&job).is_some();
             return if job.stamp() == *stamp && !times_out {
                 apply_unleased_change(partition, queue, id, &JobChange::from(*action))
             } else {
@@ -497,6 +502,21 @@ impl Partition {
             self.lift_hold(slot);
         }
         Ok(())
+    }
+
+    fn rewind_job(
+        &mut self,
+        row: RowId,
+        queue: QueueId,
+        step: &PartName,
+        replays: bool,
+    ) -> Result<(), EventRefusal> {
+        rewind(self, row, step, replays)?;
+        if replays {
+            self.replay_job(row, queue)
+        } else {
+            Ok(())
+        }
     }
 
     fn replay_job_afresh(&mut self, row: RowId, queue: QueueId) -> Result<(), EventRefusal> {

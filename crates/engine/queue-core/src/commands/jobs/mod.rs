@@ -4,6 +4,7 @@ mod continuation;
 pub(crate) mod job;
 pub(crate) mod limit_jobs;
 pub(crate) mod replay_jobs;
+mod rewind;
 pub(crate) mod schedule;
 pub(crate) mod succeed;
 pub(crate) mod workflow;

@@ -135,6 +135,7 @@ impl Partition {
             }
             JobChange::Replay
             | JobChange::ReplayAfresh
+            | JobChange::Rewind { .. }
             | JobChange::ReplayIfWanted { .. }
             | JobChange::ReplayAcceptingPath { .. } => {
                 return JobGrowth::Net;

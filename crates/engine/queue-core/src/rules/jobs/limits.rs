@@ -95,6 +95,11 @@ impl Partition {
 
     /// Returns how many more messages of a FIFO group may start.
     pub(crate) fn room_in_fifo_group(&self, group: u32, most: u32) -> usize {
+        (most as usize).saturating_sub(self.running_in_fifo_group(group))
+    }
+
+    /// Returns the number of running messages of a FIFO group.
+    pub(crate) fn running_in_fifo_group(&self, group: u32) -> usize {
         let next = |slot: &Slot| {
             Some(self.slab.links(*slot).next)
                 .filter(|next| *next != NO_SLOT)
@@ -104,8 +109,7 @@ impl Partition {
         let first =
             std::iter::successors(self.groups.head(group), next).take(limits::RECEIVE_MESSAGES_MAX as usize);
         let runs = |header: &&Header| header.delivery == Delivery::InFlight && !waits_in_flight(header);
-        let running = first.map(|slot| self.slab.header(slot)).filter(runs).count();
-        (most as usize).saturating_sub(running)
+        first.map(|slot| self.slab.header(slot)).filter(runs).count()
     }
 
     /// Records that a FIFO group was removed from the service order because the group is at its limit.

@@ -296,7 +296,7 @@ impl KnownJob {
             JobChange::ReplayIfWanted { .. } | JobChange::ReplayAcceptingPath { .. } => {
                 return self.call(queue, &JobChange::Replay);
             }
-            JobChange::Wake | JobChange::ForgetParts => {}
+            JobChange::Wake | JobChange::ForgetParts | JobChange::Rewind { .. } => {}
             _ if self.has_ended() => return Err(EventRefusal::Ended),
             JobChange::Cancel { is_forced: false } if self.state == State::Running => {
                 self.is_cancel_requested = true

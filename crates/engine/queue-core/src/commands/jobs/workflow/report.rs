@@ -4,13 +4,10 @@
 use std::collections::BTreeSet;
 
 use job_core::limits::STEP_STATES_MAX;
-use job_core::{CANCELLED, Job, Moment, PartName, PartType};
+use job_core::{ABANDONED, CANCELLED, Job, Moment, PartName, PartType};
 
 use super::subject::Subject;
 use crate::{NewPart, Part, Partition, RunReport, WorkflowError, legacy};
-
-/// The error code of a call that the handler has cancelled itself.
-const ABANDONED: &str = "abandoned";
 
 /// Rejects a report whose retries would give the job too many unfinished steps.
 pub(super) fn check(
