@@ -137,6 +137,9 @@ export interface TimelineEvent {
   source?: string;
   added?: string;
   skipped?: string;
+  /** The type and the outcome of the workflow's wait that the event has ended. */
+  wait?: "sleep" | "signal" | "children" | "room" | "retry" | "message" | "select";
+  outcome?: "received" | "elapsed" | "timed_out" | "ended" | "cancelled";
 }
 
 /** A job as the server describes it. Times are texts in RFC 3339. */
@@ -149,6 +152,13 @@ export interface JobRecord {
   group?: string | null;
   /** Present while only the failure hook is left to run: the state that follows it. */
   next_state?: "quarantined" | "discarded" | "cancelled";
+  /** Present while the job is waiting, and different for each of its waits. */
+  wait_id?: string;
+  /** The effect of running this job now. */
+  run_effect?: "makes_due" | "retries_step" | "checks_again" | "ends_sleep" | "times_out_signal" | "times_out_message" | "times_out_select" | "times_out_children";
+  /** True if the job was cancelled, and its worker has yet to stop. */
+  cancel_requested?: boolean;
+  has_failure_hook?: boolean;
   attempt: number;
   max_attempts: number;
   /** Whether the submission set `max_attempts`, so that a handler's limit does not apply. */
@@ -450,6 +460,7 @@ export interface BulkReplayRecord {
   succeeded: number;
   quarantined: number;
   skipped: number;
+  skipped_by_reason?: Record<string, number>;
   kind: string | null;
   code: string | null;
   group?: string | null;

@@ -27,6 +27,7 @@ mod shape;
 mod snapshot_cache;
 mod topics;
 mod view;
+mod workflow_rows;
 
 pub use api::{RestApi, failure};
 pub use calls::job_limits::{check_limits, queue_limits};
@@ -34,4 +35,4 @@ pub use calls::schedule_fields::{schedule_body, timing_rejection};
 pub use openapi::{JobCalls, JobOperation};
 pub use routes::{CALLS, job_calls};
 pub use schedules::check_schedule;
-pub use view::{metadata_of, path_change_of};
+pub use view::{metadata_of, path_change_of, wait_ended_by};

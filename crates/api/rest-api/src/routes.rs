@@ -37,6 +37,7 @@ routes! {
     calls::signal_job => SignalJob,
     calls::send_to_job => SendToJob,
     calls::list_parts => ListParts,
+    calls::list_rows => ListRows,
     calls::report_jobs => ReportJobs,
     calls::run_job => RunJob,
     calls::cancel_job => CancelJob,
@@ -56,6 +57,7 @@ routes! {
     calls::job_limits => SetLimits,
     calls::job_limits => ShowLimits,
     calls::job_limits => RemoveLimits,
+    calls::list_held_groups => ListHeldGroups,
     calls::put_schedule => PutSchedule,
     calls::show_schedule => ShowSchedule,
     calls::list_schedules => ListSchedules,
@@ -180,6 +182,7 @@ mod tests {
             Ok(("ShowArchive", "queue", "archive"))
         );
         assert_eq!(rest_path("/000000000000/jobs"), None);
+        assert_eq!(found("GET", "/limits/q/groups"), Ok(("ListHeldGroups", "q", "")));
         assert_eq!(found("POST", "/jobs/q/a-1/fail"), Ok(("FailJob", "q", "a-1")));
         assert_eq!(found("POST", "/jobs/q/a-1/fall"), Err(ApiError::NoSuchPath));
         assert_eq!(

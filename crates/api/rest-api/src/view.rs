@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use job_core::{Event, EventKind, Job, PathChange};
+use job_core::{Event, EventKind, Job, PathChange, WaitOutcome, WaitType};
 use queue_core::Content;
 use queue_core::content::AttributeValue;
 use rest_model::job::{JobView, ResultView};
@@ -107,6 +107,18 @@ pub fn path_change_of<'a>(job: &'a Job, event: &Event<'_>) -> Option<&'a PathCha
     }
     job.path_changes()
         .get(usize::try_from(event.number).ok()?.checked_sub(1)?)
+}
+
+/// Returns the type and the outcome of the workflow's wait that an event has ended, if the timeline still shows them.
+pub fn wait_ended_by(job: &Job, event: &Event<'_>) -> Option<(WaitType, WaitOutcome)> {
+    // Only a workflow can wait, and most jobs are not workflows.
+    job.workflow()?;
+
+    let suspensions = job.suspensions();
+    let ended = suspensions
+        .iter()
+        .find(|suspension| suspension.end.as_ref() == Some(event))?;
+    ended.ending()
 }
 
 /// Creates the view of a job.
@@ -230,9 +242,12 @@ fn reveal_detail<'a>(view: &mut JobView<'a>, job: &'a Job) {
 
 /// Creates the view of an event. The kind of event determines the fields that hold its number and its word.
 fn event_view<'a>(job: &'a Job, event: Event<'a>) -> EventView<'a> {
+    let (wait, outcome) = wait_ended_by(job, &event).unzip();
     let mut view = EventView {
         event: event.kind.name().into(),
         at: Time(event.at),
+        wait: wait.map(|wait| wait.name().into()),
+        outcome: outcome.map(|outcome| outcome.name().into()),
         ..EventView::default()
     };
     let (number, word) = match event.kind {

@@ -11,6 +11,7 @@
 #![forbid(unsafe_code)]
 
 pub mod backoff;
+pub mod held_groups;
 pub mod job;
 mod known_fields;
 pub mod limits;
@@ -22,6 +23,7 @@ pub mod queue_control;
 pub mod replay;
 pub mod route;
 pub mod routes;
+pub mod rows;
 pub mod schedule;
 pub mod submission;
 pub mod summary;

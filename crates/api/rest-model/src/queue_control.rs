@@ -1,6 +1,7 @@
 //! The requests by which an application manages a queue: pauses, and actions on many jobs.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -43,8 +44,20 @@ pub struct JobsActionInput {
 #[schemars(!default)]
 pub struct JobsActionOutcome {
     pub done: u64,
-    /// Jobs that matched, but had changed when their turn came
+    /// The jobs among `done` that a cancel has not ended yet, because their worker has to stop or to run their undos
+    pub requested: u64,
+    /// Jobs that matched, and were left as they were
     pub skipped: u64,
+    /// `skipped` by reason, which is `changed`, `gone`, `ended`, `wrong_state` or `workflow_waits`
+    pub skipped_by_reason: BTreeMap<String, u64>,
     /// `after` of the next call, if more jobs match
     pub next: Option<String>,
+}
+
+impl JobsActionOutcome {
+    /// Counts `count` jobs as skipped for a reason.
+    pub fn skip(&mut self, reason: &str, count: u64) {
+        self.skipped += count;
+        *self.skipped_by_reason.entry(reason.to_owned()).or_default() += count;
+    }
 }

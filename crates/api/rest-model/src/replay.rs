@@ -1,6 +1,7 @@
 //! Quarantined jobs, and the replay of one job or of many.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::ops::Deref;
 
 use schemars::JsonSchema;
@@ -35,6 +36,9 @@ pub struct ReplayInput<'a> {
     pub keep_steps: Option<bool>,
     /// Lets the workflow's next run depart from its recorded path, instead of stopping as `diverged`
     pub accept_path: Option<bool>,
+    /// Runs a quarantined workflow again from this step, whose failure is recorded. Drops that step and the later steps
+    /// and timeouts; with a payload, it needs `keep_steps`
+    pub from_step: Option<String>,
 }
 
 /// A job that runs again
@@ -135,8 +139,13 @@ pub struct BulkReplay<'a> {
     pub replayed: u64,
     pub succeeded: u64,
     pub quarantined: u64,
-    /// Jobs that stay in quarantine: children that their parents no longer want, and jobs whose lifetime is over
+    /// Jobs that stay in quarantine, because their parents no longer want them, their lifetime is over, or another job
+    /// holds their unique key
     pub skipped: u64,
+    /// Once the replay has ended: `skipped` by reason, which is `not_wanted`, `expired`, `key_taken`, or `changed` for
+    /// jobs that have left the quarantine since
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub skipped_by_reason: BTreeMap<String, u64>,
     pub started: Time,
     pub code: Option<Cow<'a, str>>,
     pub kind: Option<Cow<'a, str>>,

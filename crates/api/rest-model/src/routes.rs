@@ -3,12 +3,14 @@
 use serde::Serialize;
 use serde_json::Value;
 
+use crate::held_groups::{HeldGroupPage, HeldGroupsQuery};
 use crate::job::{CancelInput, DiscardInput, JobPage, JobView, JobsQuery};
 use crate::limits::{LimitsView, QueueLimits};
 use crate::parts::{InboxInput, InboxReceipt, ListedParts, PartView, PartsQuery, SignalInput};
 use crate::queue_control::{JobsActionInput, JobsActionOutcome, QueuePause};
 use crate::replay::{BulkReplay, BulkReplayInput, Groups, QuarantineQuery, ReplayInput, ReplayedJob};
 use crate::route::{Method, Nothing, Route};
+use crate::rows::{RowsQuery, WorkflowRows};
 use crate::schedule::{RunInput, SchedulePage, ScheduleQuery, ScheduleView, SchedulesQuery};
 use crate::submission::{ScheduleInput, Submission};
 use crate::timeline::{JobQuery, TimelineView};
@@ -52,6 +54,7 @@ routes! {
     PauseJobs: POST "/jobs/{queue}/pause", QueuePath, Nothing, Nothing => QueuePause<'static>;
     ResumeJobs: POST "/jobs/{queue}/resume", QueuePath, Nothing, Nothing => QueuePause<'static>;
     ListParts: GET "/jobs/{queue}/{id}/parts", JobPath, PartsQuery, Nothing => ListedParts<'static>;
+    ListRows: GET "/jobs/{queue}/{id}/rows", JobPath, RowsQuery, Nothing => WorkflowRows;
     SignalJob: PUT "/jobs/{queue}/{id}/signals/{signal}", SignalPath, Nothing, SignalInput<Value> => Part;
     SendToJob: POST "/jobs/{queue}/{id}/inbox/{channel}", ChannelPath, Nothing, InboxInput<Value> => InboxReceipt<'static>;
     ShowQuarantine: GET "/quarantine/{queue}", QueuePath, QuarantineQuery, Nothing => Groups<'static>;
@@ -61,6 +64,7 @@ routes! {
     SetLimits: PUT "/limits/{queue}", QueuePath, Nothing, QueueLimits<u64> => LimitsView<'static>;
     ShowLimits: GET "/limits/{queue}", QueuePath, Nothing, Nothing => LimitsView<'static>;
     RemoveLimits: DELETE "/limits/{queue}", QueuePath, Nothing, Nothing => LimitsView<'static>;
+    ListHeldGroups: GET "/limits/{queue}/groups", QueuePath, HeldGroupsQuery, Nothing => HeldGroupPage;
     PutSchedule: PUT "/schedules/{queue}/{name}", SchedulePath, Nothing, ScheduleInput<'static, u64> => Schedule;
     ShowSchedule: GET "/schedules/{queue}/{name}", SchedulePath, ScheduleQuery, Nothing => Schedule;
     ListSchedules: GET "/schedules/{queue}", QueuePath, SchedulesQuery, Nothing => SchedulePage<'static>;

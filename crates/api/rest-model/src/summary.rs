@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use job_core::{Job, State, WaitReason};
+use job_core::{Job, RunEffect, State, WaitReason};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use types::WallTime;
@@ -21,6 +21,20 @@ pub struct SummaryJson {
     /// The step in which the last error occurred, until the job ends; only in lists, and when one job is shown
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failed_step: Option<String>,
+    /// Present while the job is waiting, and different for each of its waits; only in lists, and when one job is shown
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub wait_id: Option<String>,
+    /// The effect of running this one job now. The wait that would end is `waiting_for`; only in lists, and when one job
+    /// is shown
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("enum" = RunEffect::ALL.map(RunEffect::name)))]
+    pub run_effect: Option<Cow<'static, str>>,
+    /// True if the job was cancelled, and its worker has yet to stop; only in lists, and when one job is shown
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cancel_requested: Option<bool>,
+    /// True if a failure hook will run when the job fails for good; only in lists, and when one job is shown
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub has_failure_hook: Option<bool>,
 }
 
 /// The attempt that is running now; only in lists, and when one job is shown
@@ -92,6 +106,10 @@ impl SummaryJson {
             running,
             wait,
             failed_step,
+            wait_id: job.wait_id(),
+            run_effect: job.run_effect().map(|effect| effect.name().into()),
+            cancel_requested: (job.is_cancel_requested && job.state == State::Running).then_some(true),
+            has_failure_hook: job.extras().has_hook.then_some(true),
         }
     }
 

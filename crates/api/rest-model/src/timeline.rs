@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Deref;
 
-use job_core::{EventKind, Job};
+use job_core::{EventKind, Job, WaitOutcome, WaitType};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -118,6 +118,12 @@ pub struct EventView<'a> {
     pub worker: Option<Cow<'a, str>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub code: Option<Cow<'a, str>>,
+    /// The type of the workflow's wait that the event has ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub wait: Option<Cow<'static, str>>,
+    /// The outcome of that wait.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub outcome: Option<Cow<'static, str>>,
 }
 
 impl JsonSchema for EventView<'_> {
@@ -127,6 +133,8 @@ impl JsonSchema for EventView<'_> {
 
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
         let kinds: Vec<_> = EventKind::ALL.iter().map(|kind| kind.name()).collect();
+        let waits = WaitType::ALL.map(WaitType::name);
+        let outcomes = WaitOutcome::ALL.map(WaitOutcome::name);
         let number = u64::json_schema(generator);
         let text = String::json_schema(generator);
         json_schema!({
@@ -136,6 +144,8 @@ impl JsonSchema for EventView<'_> {
                 "at": Time::json_schema(generator),
                 "attempt": number, "seconds": number, "epoch": number, "number": number,
                 "source": text, "worker": text, "code": text, "skipped": text, "added": text,
+                "wait": { "type": "string", "enum": waits },
+                "outcome": { "type": "string", "enum": outcomes },
             },
             "required": ["event", "at"],
         })

@@ -26,6 +26,9 @@ pub fn rest_path(path: &str) -> Option<(Family, &str)> {
             ("api", "v1/openapi.json") => return None,
             ("jobs" | "claims" | "quarantine" | "schedules", _) => return Some((Family::Jobs, own)),
             ("limits" | "reports", queue) if !queue.contains('/') => return Some((Family::Jobs, own)),
+            ("limits", rest) if matches!(rest.split_once('/'), Some((_, "groups"))) => {
+                return Some((Family::Jobs, own));
+            }
             // These paths end in two names, and the first may be `queue`, so return before they can be mistaken for a
             // `queue/NAME` address.
             ("ack" | "nack" | "extend", _) => return Some((Family::Topics, own)),

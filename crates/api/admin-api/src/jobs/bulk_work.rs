@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, VecDeque};
 
 use broker::{Broker, BrokerError};
 use futures_util::future::join_all;
-use job_core::{Action, Home, Pick};
-use queue_core::{JobCall, JobChange, QueueError};
+use job_core::{Action, Home, Pick, SkipReason};
+use queue_core::{JobAnswer, JobCall, JobChange, QueueError};
 use types::QueueKey;
 
-use crate::operations::bulk::{BulkWork, Step};
+use crate::operations::bulk::{BulkWork, Step, Tally};
 use crate::protocol::answer::AdminAnswer;
 use crate::protocol::caller::Caller;
 use crate::protocol::refusals::refused;
@@ -28,6 +28,8 @@ pub(crate) struct JobWork {
     pub(crate) picks: VecDeque<Pick>,
     /// Number of skipped jobs that no step has reported yet.
     pub(crate) skipped: u64,
+    /// The requested cancellations and the reasons for skips, since the start.
+    pub(crate) tally: Tally,
 }
 
 impl BulkWork for JobWork {
@@ -47,13 +49,23 @@ impl BulkWork for JobWork {
 
         let mut done = 0;
         let mut failure = None;
-        for ((pick, ..), answer) in calls.into_iter().zip(answers).rev() {
+        for ((pick, key, call), answer) in calls.into_iter().zip(answers).rev() {
             match answer {
-                Ok(answer) if answer.refused.is_none() => done += 1,
-                Ok(_)
-                | Err(BrokerError::Queue(
-                    QueueError::JobConflict | QueueError::NoSuchJob | QueueError::NoSuchQueue,
-                )) => self.skipped += 1,
+                Ok(JobAnswer {
+                    refused: Some(refusal),
+                    ..
+                }) => self.skip(refusal.into()),
+                Ok(JobAnswer { job: Some(job), .. }) if self.action.is_only_requested(&job) => {
+                    self.tally.requested += 1
+                }
+                Ok(_) => done += 1,
+                Err(BrokerError::Queue(QueueError::NoSuchJob | QueueError::NoSuchQueue)) => {
+                    self.skip(SkipReason::Gone)
+                }
+                Err(BrokerError::Queue(QueueError::JobConflict)) => {
+                    let reason = conflict_reason(broker, self.action, (pick, key, call)).await;
+                    self.skip(reason);
+                }
                 // Retrying is safe even if the outcome is unknown, because each call applies only if the job is
                 // unchanged.
                 Err(error) => {
@@ -75,9 +87,36 @@ impl BulkWork for JobWork {
             is_last: self.picks.is_empty(),
         })
     }
+
+    fn tally(&self) -> Tally {
+        self.tally.clone()
+    }
+}
+
+/// Returns the reason for a call's conflict. A replay conflicts with an unchanged job only over the job's unique key.
+async fn conflict_reason(
+    broker: &Broker,
+    action: Action,
+    (pick, key, call): (Pick, QueueKey, JobCall),
+) -> SkipReason {
+    if action != Action::Replay {
+        return SkipReason::Changed;
+    }
+
+    let job = broker.job(key, call.id).await.ok().and_then(|answer| answer.job);
+    if job.is_some_and(|job| pick.is_of(&job)) {
+        SkipReason::KeyTaken
+    } else {
+        SkipReason::Changed
+    }
 }
 
 impl JobWork {
+    fn skip(&mut self, reason: SkipReason) {
+        self.skipped += 1;
+        self.tally.skip(reason.name(), 1);
+    }
+
     /// Takes up to `max` of the remaining jobs, and returns calls for them that can be applied in any order.
     async fn next_calls(
         &mut self,
@@ -87,14 +126,19 @@ impl JobWork {
         let snapshot = broker.jobs_snapshot().await.map_err(|error| refused(&error))?;
 
         let mut calls = Vec::new();
-        for pick in std::iter::from_fn(|| self.picks.pop_front()).take(max) {
+        for _ in 0..max {
+            let Some(pick) = self.picks.pop_front() else { break };
             let found = snapshot
                 .picked(pick)
-                .and_then(|row| Some((self.queues.get(&row.home)?, row.job)));
+                .and_then(|row| Some((self.queues.get(&row.home)?.clone(), row.job)));
             let Some((key, job)) = found else {
-                self.skipped += 1;
+                self.skip(SkipReason::Changed);
                 continue;
             };
+            if let Some(reason) = self.action.skip_reason(&job) {
+                self.skip(reason);
+                continue;
+            }
 
             let stamp = job.stamp();
             let action = self.action;

@@ -49,6 +49,8 @@ impl Criteria {
                     group: given(asked.group).map(Into::into),
                 },
                 text: asked.text.unwrap_or_default(),
+                schedule: read("schedule", asked.schedule, word, WORD)?,
+                has_unread: asked.unread,
                 before: None,
                 is_unfinished: input.is_some(),
                 is_by_running_time: false,

@@ -27,6 +27,8 @@ use crate::state::server_state::{FromState, ServerState};
 
 /// Maximum number of queue names returned with a list of jobs.
 pub(crate) const QUEUES_MAX: usize = 100;
+/// Maximum number of quarantine groups on all pages of a list. A filter by account or queue reaches the others.
+pub(crate) const LISTED_GROUPS_MAX: usize = 10_000;
 
 /// The queues that a request covers. Callers who can see the same accounts have equal scopes, so they share cached
 /// results.
@@ -213,7 +215,11 @@ impl JobIndex {
             has_more: found.len() > max,
             jobs: found.into_iter().take(max).map(with_key).collect(),
             counts,
-            queues: names.into_iter().take(QUEUES_MAX).map(str::to_owned).collect(),
+            queues: names
+                .into_iter()
+                .take(QUEUES_MAX + 1)
+                .map(str::to_owned)
+                .collect(),
             remembers_seconds: remembered.min(REMEMBERED_SECONDS.into()),
         };
         Ok((found, cost))
@@ -237,7 +243,7 @@ impl JobIndex {
             }
             all.sort_by_key(|(_, _, group)| (Reverse(group.count), group.first));
 
-            let largest = all.iter().take(GROUPS_MAX);
+            let largest = all.iter().take(LISTED_GROUPS_MAX);
             let found = FoundGroups {
                 groups: largest
                     .map(|&(home, all, one)| FoundGroup::new(&jobs, home, all, one))
@@ -314,6 +320,8 @@ impl FoundGroup {
             all.groups.len() < GROUPS_MAX && all.groups.iter().filter(is_like).count() == 1
         };
         let replay = jobs.snapshot.replays.iter().find(|(of, _)| *of == home);
+        let replay = replay.map(|(_, replay)| replay);
+        let own_replay = replay.filter(|replay| replay.takes_jobs_of(group));
 
         Self {
             queue: jobs.queues[&home].clone(),
@@ -329,7 +337,8 @@ impl FoundGroup {
             is_selectable: (group.kind.is_some() || is_alone())
                 && (group.error_code != Some(OUT_OF_ATTEMPTS)
                     || all.groups.iter().all(|other| other.code == other.error_code)),
-            replaying: replay.map(|(_, replay)| (replay.replayed, replay.to_replay())),
+            replaying: own_replay.cloned().map(Box::new),
+            is_behind_replay: replay.is_some() && own_replay.is_none(),
         }
     }
 }

@@ -8,6 +8,7 @@ pub(crate) mod input_search;
 pub(crate) mod inputs;
 pub(crate) mod lists;
 pub(crate) mod matches;
+mod named_jobs;
 pub(crate) mod row;
 pub(crate) mod timeline;
 pub(crate) mod wait_filter;

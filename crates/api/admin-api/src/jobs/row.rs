@@ -30,6 +30,8 @@ pub(crate) fn job_row(
         group: job.extras().group.as_deref().map(str::to_owned),
         payload_version: job.spec.payload_version,
         state: job_state(job.state),
+        next_state: job.state_after_hook().map(job_state),
+        epoch: job.epoch,
         attempt: job.attempt,
         max_attempts: job.max_attempts,
         reason: job.error.as_ref().map(|error| error.code.to_string()),

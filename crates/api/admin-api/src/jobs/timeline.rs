@@ -2,8 +2,8 @@
 //! between consecutive events.
 
 use job_core::limits::FIRST_EVENTS;
-use job_core::{Event, EventKind, Job};
-use rest_api::path_change_of;
+use job_core::{Event, EventKind, Job, WaitOutcome, WaitType};
+use rest_api::{path_change_of, wait_ended_by};
 use schemars::JsonSchema;
 use serde::Serialize;
 use topics::timestamp;
@@ -65,6 +65,14 @@ struct JobEvent {
     seconds: Option<u64>,
     /// The number of the replay or continuation, or how often the job was submitted again
     count: Option<u64>,
+    /// The type of the workflow's wait that the event has ended
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("enum" = WaitType::ALL.map(WaitType::name)))]
+    wait: Option<&'static str>,
+    /// The outcome of that wait
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("enum" = WaitOutcome::ALL.map(WaitOutcome::name)))]
+    outcome: Option<&'static str>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
@@ -192,14 +200,7 @@ impl JobTimeline {
                 timeline.end_attempt(AttemptOutcome::Unknown, last.unwrap_or_default(), None);
             }
             if let Some(kind) = type_in_context(event, events.get(number + 1)) {
-                timeline.add(
-                    kind,
-                    reason_of(kind, job, event),
-                    event,
-                    last,
-                    left_out,
-                    has_result,
-                );
+                timeline.add(kind, job, event, last, left_out, has_result);
             }
 
             // Assume that every replay clears the result. Only a replay with a new input really does, but the events do
@@ -216,7 +217,7 @@ impl JobTimeline {
     fn add(
         &mut self,
         kind: JobEventType,
-        reason: Option<String>,
+        job: &Job,
         event: &Event<'_>,
         last: Option<WallTime>,
         left_out_before: u32,
@@ -237,6 +238,8 @@ impl JobTimeline {
         let before = self.events.last().and_then(|event| event.then);
         let (lane, from_lane, then) = route(kind, worker, before);
 
+        let reason = reason_of(kind, job, event);
+        let ended_wait = wait_ended_by(job, event);
         let is_from_sender = lane == SENDER || from_lane == Some(SENDER);
         let number_of = |kinds: &[Type]| kinds.contains(&kind).then_some(event.number);
 
@@ -280,6 +283,8 @@ impl JobTimeline {
                 Type::WaitStarted,
             ]),
             count: number_of(&[Type::Replayed, Type::Continued, Type::DuplicateSuppressed]),
+            wait: ended_wait.map(|(wait, _)| wait.name()),
+            outcome: ended_wait.map(|(_, outcome)| outcome.name()),
         });
     }
 

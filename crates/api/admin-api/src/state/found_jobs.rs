@@ -1,6 +1,6 @@
 //! Cached search results that callers share: pages of jobs, and groups of quarantined jobs.
 
-use job_core::{Counts, Job, Position, WaitReason};
+use job_core::{Counts, Job, Position, Replay, WaitReason};
 use types::{QueueKey, WallTime};
 
 #[derive(Debug)]
@@ -25,7 +25,7 @@ pub(crate) struct FoundJob {
 
 #[derive(Debug)]
 pub(crate) struct FoundGroups {
-    /// At most 1,000 groups, largest first.
+    /// The groups that can be listed, largest first.
     pub(crate) groups: Vec<FoundGroup>,
     pub(crate) total_groups: usize,
     pub(crate) count: u64,
@@ -43,6 +43,8 @@ pub(crate) struct FoundGroup {
     pub(crate) last: WallTime,
     /// Whether filtering by this group's code, kind and version selects no other group.
     pub(crate) is_selectable: bool,
-    /// Progress of the running bulk replay of the group's queue, as replayed jobs and total jobs.
-    pub(crate) replaying: Option<(u64, u64)>,
+    /// The running bulk replay of the group's queue, if it takes jobs of this group.
+    pub(crate) replaying: Option<Box<Replay>>,
+    /// Whether the running bulk replay of the group's queue takes only jobs of other groups.
+    pub(crate) is_behind_replay: bool,
 }

@@ -83,7 +83,7 @@ impl ConsolePage {
         }
     }
 
-    fn list(screen: &str, Finding { subject, .. }: &Finding) -> Self {
+    pub(super) fn list(screen: &str, Finding { subject, .. }: &Finding) -> Self {
         Self::new(screen, &[])
             .with("tenant", subject.account_name())
             .with("queue", subject.queue.as_deref())

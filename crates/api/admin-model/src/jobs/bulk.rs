@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::list::JobState;
 use crate::operations::Operation;
 use crate::paths::AccountPath;
 use crate::route::{Method, Nothing, Route};
@@ -53,6 +54,12 @@ pub struct JobMatchesQuery {
     /// Only jobs of this group
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
+    /// Only jobs that the schedule with this name has submitted
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schedule: Option<String>,
+    /// Only jobs that have unread messages in their inbox
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unread: bool,
     /// Only jobs with this error code; `max_attempts` selects all jobs that have used up their attempts
     pub reason: Option<String>,
     /// Only jobs with this payload version
@@ -98,6 +105,12 @@ pub struct JobCriteria {
     /// Only jobs of this group
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
+    /// Only jobs that the schedule with this name has submitted
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schedule: Option<String>,
+    /// Only jobs that have unread messages in their inbox
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unread: bool,
     /// Only jobs with this error code; `max_attempts` selects all jobs that have used up their attempts
     pub reason: Option<String>,
     /// Only jobs with this payload version
@@ -172,11 +185,20 @@ pub struct JobActionRequest {
 }
 
 /// One job of the account
-#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NamedJob {
     /// The queue that the job was submitted to
     pub queue: String,
     /// The id of the job
     pub id: String,
+    /// Skips the job as `changed` unless it still has this state
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub state: Option<JobState>,
+    /// Skips the job as `changed` unless it still has this `epoch`
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub epoch: Option<u32>,
+    /// Skips the job as `changed` unless it is still in the wait with this `wait_id`
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wait_id: Option<String>,
 }

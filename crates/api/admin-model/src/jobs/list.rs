@@ -35,6 +35,12 @@ pub struct JobsQuery {
     /// Only jobs of this group
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
+    /// Only jobs that the schedule with this name has submitted
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schedule: Option<String>,
+    /// Only jobs that have unread messages in their inbox
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unread: bool,
     /// Only jobs with this error code; `max_attempts` selects all jobs that have used up their attempts
     pub reason: Option<String>,
     /// Only jobs with this payload version
@@ -88,6 +94,9 @@ pub struct JobList {
     pub counts: JobCounts,
     /// The names of up to 100 queues that have jobs
     pub queues: Vec<String>,
+    /// Whether more queues have jobs than `queues` names
+    #[serde(default)]
+    pub has_more_queues: bool,
     /// Duration for which a job is remembered after the job has finished
     pub remembers_seconds: u64,
     pub sample_age_seconds: f64,
@@ -130,6 +139,12 @@ pub struct JobRow {
     pub group: Option<String>,
     pub payload_version: u32,
     pub state: OpenEnum<JobState>,
+    /// Present while only the job's failure hook is left to run: the state that follows the hook
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_state: Option<OpenEnum<JobState>>,
+    /// Number of times the job was replayed
+    #[serde(default)]
+    pub epoch: u32,
     pub attempt: u32,
     pub max_attempts: u16,
     /// The code of the job's last failure, or the reason that the job was quarantined or discarded

@@ -25,7 +25,9 @@ pub struct QuarantineQuery {
     pub tenant: Option<String>,
     /// Only jobs of queues with this name
     pub queue: Option<String>,
-    /// Maximum number of groups, 1 to 1000
+    /// `next` of the previous page
+    pub after: Option<String>,
+    /// Groups per page, 1 to 1000; 20 if it is not given
     pub max: Option<usize>,
     /// Maximum age of a cached response, in seconds; up to 10 seconds apply if very many jobs must be read
     pub max_age: Option<u32>,
@@ -35,6 +37,9 @@ pub struct QuarantineQuery {
 pub struct QuarantineGroups {
     /// The groups, largest first
     pub groups: Vec<EncodedJson<QuarantineGroup>>,
+    /// `after` for the next page; null on the last page, and after the largest 10,000 groups
+    #[serde(default)]
+    pub next: Option<String>,
     /// Total number of groups; at most 1,000 groups of each queue are counted
     pub total_groups: usize,
     /// Total number of quarantined jobs
@@ -63,8 +68,11 @@ pub struct QuarantineGroup {
     pub since_seconds: f64,
     /// The request that replays this group; null if the jobs have no kind and the request would also match other groups
     pub replay: Option<GroupReplay>,
-    /// The progress of the queue's bulk replay, while a replay is running
+    /// The progress of the queue's bulk replay, while a replay that takes jobs of this group is running
     pub replaying: Option<ReplayProgress>,
+    /// Whether a replay of other groups is running in the queue, which can have only one at a time
+    #[serde(default)]
+    pub is_behind_replay: bool,
 }
 
 /// The body of `POST /api/v1/tenants/{tenant}/quarantine/{queue}/replay` that replays these jobs, and none that come later
@@ -81,4 +89,7 @@ pub struct GroupReplay {
 pub struct ReplayProgress {
     pub replayed: u64,
     pub to_replay: u64,
+    /// The start of the replay, as its own document shows it
+    #[serde(default)]
+    pub started: String,
 }

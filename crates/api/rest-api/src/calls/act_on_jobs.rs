@@ -4,8 +4,8 @@
 
 use broker::BrokerError;
 use futures_util::future::join_all;
-use job_core::{Action, Filter, Job, JobsSnapshot, Search, State};
-use queue_core::{JobCall, JobChange, QueueError};
+use job_core::{Action, Filter, Job, JobsSnapshot, Search, SkipReason, State};
+use queue_core::{JobAnswer, JobCall, JobChange, QueueError};
 use rest_model::queue_control::{JobsActionInput, JobsActionOutcome};
 use rest_model::routes;
 use types::{QueueKey, WallTime};
@@ -134,7 +134,10 @@ async fn act(
             return (matches.count() as u64, Vec::new(), None);
         }
 
-        let change = |(_, job): (usize, Job)| call_for(action, &search, job);
+        let change = |(_, job): (usize, Job)| match action.skip_reason(&job) {
+            Some(reason) => Err(reason),
+            None => Ok(call_for(action, &search, job)),
+        };
         let calls: Vec<_> = matches.by_ref().take(JOBS_MAX).map(change).collect();
         // The bound comes from the jobs, because this node's clock may differ from the leader's.
         let next = matches.next().map(|(row, job)| {
@@ -151,11 +154,11 @@ async fn act(
     let snapshots = &path.resources.snapshots;
     let (counted, calls, next) = snapshots.read_current(context.broker, key.tenant, select).await?;
 
-    let done = apply_all(context, &key, &calls).await?;
+    let outcome = apply_all(context, &key, action, calls).await?;
     Ok(context.reply(&JobsActionOutcome {
-        done: counted + done,
-        skipped: calls.len() as u64 - done,
+        done: counted + outcome.done,
         next: next.map(|next| next.to_string()),
+        ..outcome
     }))
 }
 
@@ -221,20 +224,44 @@ fn call_for(action: Action, search: &Search, job: Job) -> JobCall {
     }
 }
 
-/// Applies the calls, and returns the number that have had their effect.
-async fn apply_all(context: &Context<'_>, key: &QueueKey, calls: &[JobCall]) -> Result<u64, ApiError> {
-    let mut done = 0;
+/// Applies the calls, and counts their outcomes together with the jobs that have a reason instead of a call.
+async fn apply_all(
+    context: &Context<'_>,
+    key: &QueueKey,
+    action: Action,
+    planned: Vec<Result<JobCall, SkipReason>>,
+) -> Result<JobsActionOutcome, ApiError> {
+    let mut outcome = JobsActionOutcome::default();
+    let mut calls = Vec::new();
+    for plan in planned {
+        match plan {
+            Ok(call) => calls.push(call),
+            Err(reason) => outcome.skip(reason.name(), 1),
+        }
+    }
+
     for chunk in calls.chunks(CHANGES_IN_FLIGHT) {
         let sent = chunk
             .iter()
             .map(|call| context.broker.update_job(key.clone(), call.clone()));
         for answer in join_all(sent).await {
             match answer {
-                Ok(answer) => done += u64::from(answer.refused.is_none()),
-                Err(BrokerError::Queue(QueueError::JobConflict | QueueError::NoSuchJob)) => {}
+                Ok(JobAnswer {
+                    refused: Some(refusal),
+                    ..
+                }) => outcome.skip(SkipReason::from(refusal).name(), 1),
+                Ok(answer) => {
+                    outcome.done += 1;
+                    outcome.requested +=
+                        u64::from(answer.job.is_some_and(|job| action.is_only_requested(&job)));
+                }
+                Err(BrokerError::Queue(QueueError::JobConflict)) => {
+                    outcome.skip(SkipReason::Changed.name(), 1)
+                }
+                Err(BrokerError::Queue(QueueError::NoSuchJob)) => outcome.skip(SkipReason::Gone.name(), 1),
                 Err(error) => return Err(refused(error)),
             }
         }
     }
-    Ok(done)
+    Ok(outcome)
 }

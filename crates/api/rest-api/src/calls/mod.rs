@@ -11,8 +11,10 @@ pub(super) mod fail_job;
 pub(super) mod heartbeat_job;
 pub(super) mod job_limits;
 mod kept_options;
+pub(super) mod list_held_groups;
 pub(super) mod list_jobs;
 pub(super) mod list_parts;
+pub(super) mod list_rows;
 pub(super) mod list_schedules;
 pub(super) mod pause_jobs;
 pub(super) mod pause_schedule;
@@ -243,6 +245,7 @@ async fn send_job_change(
         JobChange::Work(..)
         | JobChange::Replay
         | JobChange::ReplayAfresh
+        | JobChange::Rewind { .. }
         | JobChange::ReplayIfWanted { .. }
         | JobChange::ReplayAcceptingPath { .. }
         | JobChange::Run

@@ -1,14 +1,15 @@
 //! Replays a job, optionally with a new payload.
 
 use broker::PartQuery;
-use job_core::{Carryover, Family, Job, PartSearch, PartType, SubmissionSource};
-use queue_core::{Content, JobChange};
+use job_core::{Carryover, Family, Job, PartName, PartSearch, PartType, State, SubmissionSource};
+use queue_core::{Content, JobChange, RewindLimit};
 use rest_model::replay::{PartCounts, ReplayInput, ReplayedJob};
 use rest_model::routes;
 use rest_model::submission::Submission;
 use types::QueueKey;
 use wire::Text;
 
+use super::list_rows::job_with_parts;
 use super::submit_job::job_entry;
 use super::submitting::submit;
 use super::{
@@ -75,10 +76,22 @@ impl Call for ReplayJob {
             return Err(invalid("payload_version and group need a payload or a body."));
         }
 
+        if body.from_step.is_some()
+            && (is_fresh || is_if_wanted || accepts_path || (has_payload && !keeps_steps))
+        {
+            return Err(invalid(
+                "from_step cannot be combined with fresh, if_wanted or accept_path, and with a payload it needs keep_steps.",
+            ));
+        }
+        let from_step = match body.from_step.as_deref() {
+            Some(name) => Some(Box::pin(rewindable_step(context, &key, path.id, name)).await?),
+            None => None,
+        };
+
         let (job, parts) = if has_payload {
             let before = find(context, &key, path.id).await?;
             let parts = count_parts(context, &key, &before).await?;
-            let replayed = Box::pin(replay_with_payload(context, &key, before, body));
+            let replayed = Box::pin(replay_with_payload(context, &key, before, body, from_step));
             (
                 context.long_work.begin(key.tenant, usize::MAX, replayed).await?,
                 parts,
@@ -89,17 +102,9 @@ impl Call for ReplayJob {
                 replay(context, &key, path.id, JobChange::ReplayAfresh).await?,
                 parts,
             )
-        } else if accepts_path {
-            let change = JobChange::ReplayAcceptingPath {
-                stamp: None,
-                is_if_wanted,
-            };
-            (replay(context, &key, path.id, change).await?, None)
-        } else if is_if_wanted {
-            let change = JobChange::ReplayIfWanted { stamp: None };
-            (replay(context, &key, path.id, change).await?, None)
         } else {
-            (replay(context, &key, path.id, JobChange::Replay).await?, None)
+            let change = change_keeping_parts(from_step, accepts_path, is_if_wanted);
+            (replay(context, &key, path.id, change).await?, None)
         };
 
         Ok(context.reply(&ReplayedJob {
@@ -107,6 +112,41 @@ impl Call for ReplayJob {
             dropped: parts.and_then(|parts| parts.dropped_by(&job)),
         }))
     }
+}
+
+/// Returns the change for a replay that has no payload and is not fresh.
+fn change_keeping_parts(from_step: Option<PartName>, accepts_path: bool, is_if_wanted: bool) -> JobChange {
+    match from_step {
+        Some(step) => JobChange::Rewind { step, replays: true },
+        None if accepts_path => JobChange::ReplayAcceptingPath {
+            stamp: None,
+            is_if_wanted,
+        },
+        None if is_if_wanted => JobChange::ReplayIfWanted { stamp: None },
+        None => JobChange::Replay,
+    }
+}
+
+/// Checks that a quarantined job can run again from the step `name`, so that the error can state the rule. The state
+/// machine repeats the check, and rejects a job in any other state.
+async fn rewindable_step(
+    context: &Context<'_>,
+    key: &QueueKey,
+    id: &str,
+    name: &str,
+) -> Result<PartName, ApiError> {
+    let step: PartName = parse_field("from_step", name)?;
+    let (job, parts) = job_with_parts(context, key, id).await?;
+
+    let limit = RewindLimit::new(&job, &parts);
+    let is_allowed = parts
+        .iter()
+        .any(|part| part.key.name == step && limit.allows(part));
+    if job.state == State::Quarantined && !is_allowed {
+        let rule = "it must be a step whose failure is recorded, and no child, received message or undo may follow it";
+        return Err(ApiError::invalid_value(name, "from_step", rule));
+    }
+    Ok(step)
 }
 
 async fn find(context: &Context<'_>, key: &QueueKey, id: &str) -> Result<Job, ApiError> {
@@ -161,6 +201,7 @@ async fn replay_with_payload(
     key: &QueueKey,
     job: Job,
     body: ReplayInput<'_>,
+    from_step: Option<PartName>,
 ) -> Result<Job, ApiError> {
     let mut group = body
         .group
@@ -193,6 +234,12 @@ async fn replay_with_payload(
     extras.is_fresh = body.fresh == Some(true);
     if body.keep_steps == Some(true) {
         extras.carryover = Some(Box::new(Carryover::Parts));
+    }
+
+    // The new payload is valid by now. If the replay fails nevertheless, the job stays in quarantine without the step.
+    if let Some(step) = from_step {
+        let rewind = JobChange::Rewind { step, replays: false };
+        send_job_change(context, key.clone(), &spec.id, rewind).await?;
     }
 
     match submit(context, key, vec![entry])

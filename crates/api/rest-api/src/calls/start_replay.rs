@@ -72,6 +72,6 @@ impl Call for StartReplay {
             .replay_jobs(key.clone(), Some(plan))
             .await
             .map_err(refused)?;
-        latest(context, key).await
+        latest(context, path, key).await
     }
 }

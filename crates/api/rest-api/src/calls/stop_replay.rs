@@ -23,6 +23,6 @@ impl Call for StopReplay {
     ) -> Result<Reply, ApiError> {
         let key = queue(context, path)?;
         context.broker.replay_jobs(key.clone(), None).await?;
-        latest(context, key).await
+        latest(context, path, key).await
     }
 }

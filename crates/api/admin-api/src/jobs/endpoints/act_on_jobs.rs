@@ -1,6 +1,6 @@
 //! `POST /api/v1/tenants/{tenant}/job-actions`: runs, replays, cancels or discards many jobs.
 
-use std::collections::{BTreeSet, BinaryHeap};
+use std::collections::BinaryHeap;
 use std::sync::Arc;
 
 pub(crate) use admin_model::jobs::ActOnJobs;
@@ -9,12 +9,14 @@ use broker::Broker;
 use job_core::Action;
 use queue_core::{BulkKind, BulkPlan};
 use turns::aside;
+use types::TenantId;
 
 use crate::jobs::bulk_work::JobWork;
 use crate::jobs::criteria::{Criteria, read};
 use crate::jobs::lists::JobIndex;
 use crate::jobs::matches::{Match, action_of};
-use crate::operations::bulk::BulkActions;
+use crate::jobs::named_jobs::NamedJobs;
+use crate::operations::bulk::{BulkActions, Tally};
 use crate::operations::operation::Operation;
 use crate::protocol::caller::Caller;
 use crate::protocol::refusals::invalid;
@@ -57,7 +59,16 @@ impl Endpoint for ActOnJobs {
         let criteria = Criteria::new(resolver, caller, Some(account.to_string()), filter)?;
         criteria.require_countable()?;
 
-        let work = Box::pin(pick(job_index, audit, broker, lookups, caller, &criteria, &asked)).await?;
+        let work = Box::pin(pick(
+            job_index,
+            audit,
+            broker,
+            lookups,
+            (caller, account),
+            &criteria,
+            &asked,
+        ))
+        .await?;
         let plan = BulkPlan {
             kind: BulkKind::Jobs(work.action),
             account,
@@ -79,7 +90,15 @@ fn check(asked: &JobActionRequest) -> Result<(), &'static str> {
         .iter()
         .flat_map(|by| {
             [
-                &by.queue, &by.state, &by.kind, &by.group, &by.reason, &by.text, &by.input, &by.wait,
+                &by.queue,
+                &by.state,
+                &by.kind,
+                &by.group,
+                &by.schedule,
+                &by.reason,
+                &by.text,
+                &by.input,
+                &by.wait,
             ]
         })
         .flatten()
@@ -110,26 +129,21 @@ async fn pick(
     audit: &AuditLog,
     broker: &Broker,
     lookups: &Lookups,
-    caller: &Caller,
+    (caller, account): (&Caller, TenantId),
     criteria: &Criteria,
     asked: &JobActionRequest,
 ) -> Result<JobWork, AdminAnswer> {
     let jobs = job_index.jobs_of(&criteria.scope, None).await?;
-    let _turn = lookups.pick_turn.lock().await;
+    let turn = lookups.pick_turn.lock().await;
 
-    let named: BTreeSet<_> = asked
-        .jobs
-        .iter()
-        .flatten()
-        .map(|job| (job.queue.as_str(), job.id.as_str()))
-        .collect();
+    let mut named = NamedJobs::new(asked.jobs.as_deref().unwrap_or_default());
     let action = action_of(asked.action);
 
     let mut picks = BinaryHeap::new();
     let mut keep = |job: Match<'_>| {
         let is_chosen = match asked.until {
             Some(until) => job.changed.as_millis() <= until,
-            None => named.contains(&(job.queue.name.as_str(), &*job.id)),
+            None => named.take(&jobs.snapshot, &job),
         };
         if is_chosen {
             picks.push(job.pick);
@@ -141,12 +155,22 @@ async fn pick(
     jobs.each_match(audit, broker, caller, criteria, Some(action), &mut keep)
         .await?;
 
+    let picks = aside(|| picks.into_sorted_vec());
+    drop(turn);
+
+    let mut tally = Tally::default();
+    let reasons = named.skip_reasons(broker, account).await?;
+    for reason in &reasons {
+        tally.skip(reason.name(), 1);
+    }
+
     Ok(JobWork {
         action,
-        skips_unwanted: action == Action::Replay && (named.is_empty() || asked.if_wanted == Some(true)),
+        skips_unwanted: action == Action::Replay && (asked.jobs.is_none() || asked.if_wanted == Some(true)),
         accepts_path: asked.accept_path == Some(true),
         queues: jobs.queues,
-        skipped: named.len().saturating_sub(picks.len()) as u64,
-        picks: aside(|| picks.into_sorted_vec()).into(),
+        skipped: reasons.len() as u64,
+        picks: picks.into(),
+        tally,
     })
 }

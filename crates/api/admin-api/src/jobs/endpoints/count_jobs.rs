@@ -150,6 +150,8 @@ fn criteria(resolver: &Resolver, caller: &Caller, query: JobMatchesQuery) -> Res
         state: query.state,
         kind: query.kind,
         group: query.group,
+        schedule: query.schedule,
+        unread: query.unread,
         reason: query.reason,
         payload_version: read_version(query.payload_version)?,
         text: query.text,

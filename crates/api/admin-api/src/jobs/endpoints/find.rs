@@ -34,6 +34,8 @@ const TEXT_BYTES_MAX: usize = 256;
 const TIME_MAX: Duration = Duration::from_millis(200);
 /// Number of jobs searched between two checks of the time limit.
 const ROWS_AT_ONCE: usize = 16_384;
+/// Minimum length of the start of a message id that is searched for. Lists show this many characters of an id.
+const SHORT_ID_BYTES: usize = 8;
 
 /// The point at which a search resumes: the row of the next job and the slot of the next message. Each is `None` once
 /// that search is complete.
@@ -163,8 +165,8 @@ impl Question for FindQuestion {
             Some(row) => search.jobs(&job_index.jobs_of(&self.scope, self.max_age).await?, row),
             None => None,
         };
-        let slot = match slot.zip(self.text.parse().ok()) {
-            Some((slot, id)) => search.messages(broker, id, slot).await?,
+        let slot = match slot.zip(message_id_prefix(&self.text)) {
+            Some((slot, prefix)) => search.messages(broker, &prefix, slot).await?,
             None => None,
         };
 
@@ -173,6 +175,14 @@ impl Question for FindQuestion {
             next: (row, slot),
         })
     }
+}
+
+/// Returns `text` in lower case if it is a message id, or a start of one that is long enough.
+fn message_id_prefix(text: &str) -> Option<String> {
+    let zeros = MessageId::from_bytes([0; 16]).to_string();
+    let completed = format!("{text}{}", zeros.get(text.len()..)?);
+    let is_prefix = text.len() >= SHORT_ID_BYTES && completed.parse::<MessageId>().is_ok();
+    is_prefix.then(|| text.to_ascii_lowercase())
 }
 
 /// Returns the sort key of a matching name. Names that start with `text` come first, and shorter names come before
@@ -324,12 +334,12 @@ impl Search<'_> {
     async fn messages(
         &mut self,
         broker: &Broker,
-        id: MessageId,
+        prefix: &str,
         first: Slot,
     ) -> Result<Option<Slot>, AdminAnswer> {
         let is_wanted = |key: &QueueKey| self.sees(key);
         let found = broker
-            .find_message(id, &is_wanted, first, (RESULTS_MAX + 1, TIME_MAX))
+            .find_message(prefix, &is_wanted, first, (RESULTS_MAX + 1, TIME_MAX))
             .await;
         let found = found.map_err(|error| refused(&error))?;
 
@@ -363,6 +373,21 @@ impl Search<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_short_id_of_a_list_is_searched_for_among_messages() {
+        for text in ["5FEA7756", "5fea7756-0e", "5fea7756-0ea4-451a-a703-a558b933e274"] {
+            assert_eq!(message_id_prefix(text), Some(text.to_ascii_lowercase()));
+        }
+        for text in [
+            "5fea775",
+            "5fea77560e",
+            "exports-1",
+            "5fea7756-0ea4-451a-a703-a558b933e274a",
+        ] {
+            assert_eq!(message_id_prefix(text), None, "{text}");
+        }
+    }
 
     #[test]
     fn the_cursors_of_all_partitions_are_one_text() {

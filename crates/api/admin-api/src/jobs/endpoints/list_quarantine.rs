@@ -9,6 +9,7 @@ use admin_model::jobs::{GroupReplay, QuarantineGroup, QuarantineGroups, ReplayPr
 use broker::Broker;
 use job_core::limits::GROUPS_MAX;
 use queue_core::Tenants;
+use rest_model::time::Time;
 use serde::{Deserialize, Serialize};
 use topics::timestamp;
 use types::WallTime;
@@ -16,7 +17,8 @@ use types::WallTime;
 use crate::access::directory::Directory;
 use crate::accounts::account::name_of;
 use crate::fanout::{Partitions, Question, numbers};
-use crate::jobs::lists::{JobIndex, Scope, scope_of};
+use crate::jobs::criteria::read;
+use crate::jobs::lists::{JobIndex, LISTED_GROUPS_MAX, Scope, scope_of};
 use crate::jobs::row::seconds_between;
 use crate::protocol::request_context::RequestContext;
 use crate::routing::endpoint::{Access, AdminAnswer, Call, Endpoint};
@@ -54,9 +56,24 @@ impl Endpoint for ListQuarantine {
     ) -> Result<QuarantineGroups, AdminAnswer> {
         let context = &call.context;
         let query = call.query;
+
+        let offset = |text: &str| {
+            text.parse::<usize>()
+                .ok()
+                .filter(|offset| *offset < LISTED_GROUPS_MAX)
+        };
+        let first = read(
+            "after",
+            query.after,
+            offset,
+            "it must be `next` of the previous page",
+        )?
+        .unwrap_or(0);
+        let end = (first + query.max.unwrap_or(GROUPS).clamp(1, GROUPS_MAX)).min(LISTED_GROUPS_MAX);
+        // The groups of the earlier pages can be in any partition, so each partition returns all groups up to the end.
         let question = QuarantineQuestion {
             scope: scope_of(resolver, &context.caller, query.tenant, query.queue)?,
-            max: query.max.unwrap_or(GROUPS).clamp(1, GROUPS_MAX),
+            max: end,
             max_age: query.max_age,
         };
 
@@ -79,9 +96,11 @@ impl Endpoint for ListQuarantine {
             groups: all
                 .groups
                 .into_iter()
-                .take(question.max)
+                .take(end)
+                .skip(first)
                 .map(|(.., group)| group)
                 .collect(),
+            next: (end < all.total_groups.min(LISTED_GROUPS_MAX)).then(|| end.to_string()),
             total_groups: all.total_groups,
             count: all.count,
             sample_age_seconds: all.age_seconds,
@@ -148,8 +167,11 @@ fn group_document(group: &FoundGroup, tenants: &Tenants, now: WallTime) -> Quara
             until: timestamp(group.last),
             max: group.count,
         }),
-        replaying: group
-            .replaying
-            .map(|(replayed, to_replay)| ReplayProgress { replayed, to_replay }),
+        replaying: group.replaying.as_ref().map(|replay| ReplayProgress {
+            replayed: replay.replayed,
+            to_replay: replay.to_replay(),
+            started: Time(replay.started).to_string(),
+        }),
+        is_behind_replay: group.is_behind_replay,
     }
 }

@@ -47,6 +47,9 @@ pub(crate) struct JobQuery {
     /// Shows input, output, metadata, result, checkpoint, unique key, error type, stack trace, and the texts of errors and progress; needs the right to read bodies, and the audit log records it
     #[serde(default)]
     reveal: bool,
+    /// Shows only the job's return value, as `output`; needs the right to read bodies, and the audit log records it
+    #[serde(default)]
+    output: bool,
 }
 
 #[derive(Debug, Serialize, JsonSchema)]
@@ -85,6 +88,9 @@ pub(crate) struct JobDetail {
     timeline: JobTimeline,
     /// Null without `reveal`
     revealed: Option<JobContents>,
+    /// The job's return value as JSON text; only with `output`, and if the job has one
+    #[serde(skip_serializing_if = "Option::is_none")]
+    output: Option<String>,
 }
 
 #[derive(Debug, Serialize, JsonSchema)]
@@ -160,7 +166,7 @@ impl Endpoint for ShowJob {
         let context = &call.context;
         let JobPath { tenant, queue, id } = call.path;
         let key = resolver.queue_key(context, &tenant, &queue).await?;
-        if call.query.reveal {
+        if call.query.reveal || call.query.output {
             context.caller.require_bodies()?;
         }
 
@@ -183,6 +189,11 @@ impl Endpoint for ShowJob {
         } else {
             None
         };
+        let output = if call.query.output {
+            Box::pin(reveal_output(audit, broker, &context.caller, &key, &job)).await?
+        } else {
+            None
+        };
 
         let wait = job.current_wait(None, broker.wall_now());
         let is_snoozed = wait.is_some_and(|wait| wait.reason == WaitReason::Snoozed);
@@ -198,14 +209,8 @@ impl Endpoint for ShowJob {
         let holds = holds.map_err(|error| refused(&error))?;
         let hold = holds.first().and_then(|holds| holds.reason_for(&job));
 
-        Ok(job_detail(
-            broker,
-            directory,
-            &key,
-            &job,
-            (hold, is_held_back),
-            revealed,
-        ))
+        let detail = job_detail(broker, directory, &key, &job, (hold, is_held_back), revealed);
+        Ok(JobDetail { output, ..detail })
     }
 }
 
@@ -214,18 +219,15 @@ async fn sampled_queue(sampler: &Sampler, key: &QueueKey) -> Result<Option<Queue
     Ok(sample.queue(key).map(|queue| queue.view.clone()))
 }
 
-async fn reveal(
+/// Reads a job's output, and records in the audit log that the caller has read the job's contents.
+async fn reveal_output(
     audit: &AuditLog,
     broker: &Broker,
     caller: &Caller,
     key: &QueueKey,
     job: &Job,
-) -> Result<JobContents, AdminAnswer> {
-    let stored = broker.job_content(key.clone(), job.spec.id.clone()).await;
-    let stored = stored.map_err(|error| refused(&error))?;
-
-    let extras = job.extras();
-    let output = match extras.output {
+) -> Result<Option<String>, AdminAnswer> {
+    let output = match job.extras().output {
         Some(_) => broker.job_output(key.clone(), job.spec.id.clone()).await,
         None => Ok(None),
     };
@@ -238,6 +240,22 @@ async fn reveal(
     };
     audit.note_once_a_minute(caller, note).await?;
 
+    Ok(output.map(|output| String::from_utf8_lossy(&output.bytes).into_owned()))
+}
+
+async fn reveal(
+    audit: &AuditLog,
+    broker: &Broker,
+    caller: &Caller,
+    key: &QueueKey,
+    job: &Job,
+) -> Result<JobContents, AdminAnswer> {
+    let stored = broker.job_content(key.clone(), job.spec.id.clone()).await;
+    let stored = stored.map_err(|error| refused(&error))?;
+
+    let output = reveal_output(audit, broker, caller, key, job).await?;
+
+    let extras = job.extras();
     let content = stored
         .as_ref()
         .and_then(|stored| Content::decode(&stored.bytes).ok());
@@ -249,7 +267,7 @@ async fn reveal(
         metadata: metadata
             .map(|(name, text)| (name.to_owned(), text.to_owned()))
             .collect(),
-        output: output.map(|output| String::from_utf8_lossy(&output.bytes).into_owned()),
+        output,
         unique_key: extras.unique_key.as_ref().map(|key| key.0.to_string()),
         progress_text: extras
             .progress
@@ -325,5 +343,6 @@ fn job_detail(
         },
         timeline: JobTimeline::new(key.name.as_str(), job, now),
         revealed,
+        output: None,
     }
 }

@@ -117,7 +117,7 @@ declare_findings! {
     /// day (`held`).
     MessagesRemoved: "messages_removed", rank 790, runbook "messages-removed" {
         sentence: |_, finding| loss(finding)?,
-        remedy: |_| plain("audit"),
+        remedy: remedy_of_removal,
         page: page_of_removal,
         age: Age::InSentence,
     }
@@ -243,8 +243,25 @@ fn list_jobs_or_show_queue(finding: &Finding) -> Option<String> {
     }
 }
 
-/// Returns the page of the topic whose subscription held the messages, or else the activity page.
+fn is_about_inbox(finding: &Finding) -> bool {
+    finding.numbers.loss.as_deref() == Some("inbox_unread")
+}
+
+/// Returns the command that shows who removed the messages. Nobody removed unread messages, so their command lists the
+/// jobs that still have them.
+fn remedy_of_removal(finding: &Finding) -> Option<String> {
+    if is_about_inbox(finding) {
+        on_queue("jobs list --unread", finding)
+    } else {
+        plain("audit")
+    }
+}
+
+/// Returns the page of the jobs or the topic that held the messages, or else the activity page.
 fn page_of_removal(finding: &Finding) -> ConsolePage {
+    if is_about_inbox(finding) {
+        return ConsolePage::list("jobs", finding).with("unread", Some("true"));
+    }
     match finding.subject.topic {
         Some(_) => ConsolePage::from_subject(finding),
         None => ConsolePage::new("activity", &[]),
