@@ -12,6 +12,7 @@ use crate::jobs::inputs::{BATCH, with_input};
 use crate::protocol::answer::AdminAnswer;
 use crate::protocol::caller::Caller;
 use crate::protocol::refusals::{invalid, refused};
+use crate::protocol::search_text::SearchText;
 use crate::state::audit_log::{AuditLog, AuditNote};
 
 /// Maximum length of the search text.
@@ -19,7 +20,7 @@ const TEXT_BYTES_MAX: usize = 1_024;
 
 /// A case-insensitive search for a text in job inputs.
 pub(crate) struct InputSearch {
-    lowercase: String,
+    text: SearchText,
 }
 
 impl InputSearch {
@@ -34,7 +35,7 @@ impl InputSearch {
             ));
         }
         Ok(Self {
-            lowercase: text.to_lowercase(),
+            text: SearchText::new(text),
         })
     }
 
@@ -83,7 +84,7 @@ impl InputSearch {
     }
 
     async fn matches(&self, broker: &Broker, key: &QueueKey, id: &JobId) -> Result<bool, BrokerError> {
-        let contains = |input: &str| input.to_lowercase().contains(&self.lowercase);
+        let contains = |input: &str| self.text.is_in(input);
         Ok(with_input(broker, key, id, contains).await? == Some(true))
     }
 }

@@ -21,6 +21,12 @@ pub(super) struct Filter {
     /// Only jobs of this group.
     #[arg(long, value_parser = NonEmpty::new())]
     pub(super) group: Option<String>,
+    /// Only jobs that this schedule has submitted; needs the operator token.
+    #[arg(long, value_name = "NAME", value_parser = NonEmpty::new())]
+    pub(super) schedule: Option<String>,
+    /// Only jobs with unread messages in their inbox; needs the operator token.
+    #[arg(long)]
+    pub(super) unread: bool,
     /// Only jobs whose last error has this code; max_attempts selects all that ran out of attempts.
     #[arg(long, value_parser = NonEmpty::new())]
     pub(super) code: Option<String>,
@@ -44,9 +50,14 @@ impl Filter {
         self.id_contains.is_some() || self.input.is_some()
     }
 
+    /// Returns whether the filter has a criterion that not even a list can apply without the admin API.
+    pub(super) const fn needs_operator_to_list(&self) -> bool {
+        self.has_text() || self.schedule.is_some() || self.unread
+    }
+
     /// Returns whether only the admin API can apply the filter on the server.
     pub(super) const fn needs_operator(&self) -> bool {
-        self.has_text() || self.waiting_for.is_some()
+        self.needs_operator_to_list() || self.waiting_for.is_some()
     }
 
     pub(super) fn criteria(&self, queue: Option<&str>) -> JobCriteria {
@@ -55,6 +66,8 @@ impl Filter {
             state: self.state.clone(),
             kind: self.kind.clone(),
             group: self.group.clone(),
+            schedule: self.schedule.clone(),
+            unread: self.unread,
             reason: self.code.clone(),
             payload_version: self.payload_version,
             text: self.id_contains.clone(),

@@ -8,6 +8,7 @@ use rest_model::routes::{QueuePath, RemoveLimits, SetLimits, ShowLimits, ShowQua
 use serde_json::json;
 
 use super::fields::merge;
+use super::held_groups;
 use super::printed::Output;
 use crate::connection::session::{Session, confirm};
 use crate::display::output::counted;
@@ -48,6 +49,9 @@ pub(super) struct Limits {
     /// Removes all limits.
     #[arg(long, conflicts_with_all = ["concurrency", "concurrency_per_group", "rate", "rate_per_group", "quarantine"])]
     clear: bool,
+    /// Continues the list of held groups, with the value that it printed.
+    #[arg(long, value_name = "CURSOR")]
+    after: Option<String>,
     /// Skips the confirmation when a shorter --quarantine discards jobs.
     #[arg(long)]
     yes: bool,
@@ -72,7 +76,13 @@ impl Limits {
 
         let mut limits = session.rest_fetch::<ShowLimits>(&path, &Nothing {})?;
         merge(&mut limits.document, json!({ "queue": queue }));
-        Ok(Output::from_response("jobs.limits", limits, printed))
+
+        let mut text = printed(&limits);
+        if let Some(held) = held_groups::fetch(session, &path, self.after.clone())? {
+            text += &held_groups::printed(&held);
+            merge(&mut limits.document, json!({ "held_groups": held.document }));
+        }
+        Ok(Output::new("jobs.limits", text, limits.document))
     }
 
     const fn has_changes(&self) -> bool {

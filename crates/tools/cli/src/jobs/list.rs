@@ -23,6 +23,7 @@ use super::summary::waits_for;
 use crate::connection::operator::Operator;
 use crate::connection::request::{Answer, decode_rows, read_rows};
 use crate::connection::session::{Session, SessionOptions, account_of, name_of};
+use crate::display::shell::quote;
 use crate::invocation::failure::{Failure, Kind};
 use crate::invocation::queue_arg::queue_name;
 
@@ -78,7 +79,7 @@ impl List {
 
         // The admin API filters by wait reason on the server. With only a key, the command filters the pages itself.
         let needs_operator = self.show_inputs
-            || self.filter.has_text()
+            || self.filter.needs_operator_to_list()
             || (self.filter.waiting_for.is_some() && !session.has_only_key());
 
         match (&self.queue, needs_operator) {
@@ -232,7 +233,16 @@ impl List {
             merge(&mut last.document, json!({ "searched": searched }));
         }
 
-        let text = printed::list_all(&rows, last.next.as_deref(), searched);
+        let mut text = printed::list_all(&rows, last.next.as_deref(), searched);
+        if self.filter.unread
+            && let Some(JobRow { account, job, .. }) = rows.first()
+        {
+            let name = job.name().to_string();
+            text += &format!(
+                "to read the messages: holdfast jobs show {} --tenant {account} --payload\n",
+                quote(&name)
+            );
+        }
         Ok(Output::new("jobs.list_all", text, last.document))
     }
 
@@ -242,6 +252,8 @@ impl List {
             state,
             kind,
             group,
+            schedule,
+            unread,
             reason,
             payload_version,
             text,
@@ -254,6 +266,8 @@ impl List {
             state,
             kind,
             group,
+            schedule,
+            unread,
             reason,
             payload_version: payload_version.map(|version| version.to_string()),
             text: text.or_else(|| self.prefix.clone()).unwrap_or_default(),
@@ -298,12 +312,26 @@ pub(super) fn quarantine(session: &mut Session, common: &SessionOptions) -> Resu
     if uses_key(session) {
         return quarantine_with_key(session);
     }
-    let query = QuarantineQuery {
+    let mut query = QuarantineQuery {
         tenant: common.account.tenant.clone(),
         max: Some(GROUPS_MAX),
         ..QuarantineQuery::default()
     };
-    let answer = Operator::open(&operator_options(common))?.fetch::<ListQuarantine>(&Nothing {}, &query)?;
+    let operator = Operator::open(&operator_options(common))?;
+
+    let mut groups = Vec::new();
+    let mut documents = Vec::new();
+    let mut answer = loop {
+        let page = operator.fetch::<ListQuarantine>(&Nothing {}, &query)?;
+        groups.extend(decode_rows(&page.groups)?);
+        documents.extend(page.raw_rows("groups"));
+
+        if page.next.is_none() {
+            break page;
+        }
+        query.after = page.reply.next;
+    };
+    merge(&mut answer.document, json!({ "groups": documents }));
 
     let row = |group: QuarantineGroup| GroupRow {
         account: group.account,
@@ -315,7 +343,7 @@ pub(super) fn quarantine(session: &mut Session, common: &SessionOptions) -> Resu
         since: parse_time(group.since),
     };
 
-    let rows: Vec<_> = decode_rows(&answer.groups)?.into_iter().map(row).collect();
+    let rows: Vec<_> = groups.into_iter().map(row).collect();
     let text = printed::quarantine_all(&rows, answer.count, false);
     Ok(Output::new("jobs.quarantine_all", text, answer.document))
 }

@@ -1,49 +1,40 @@
 //! Lists a workflow's parts (steps, children, signals and timers) for `jobs show`, and replays a workflow's quarantined
 //! children.
 
-use jiff::Timestamp;
 use rest_model::job::JobsQuery;
 use rest_model::parts::PartsQuery;
 use rest_model::replay::{ReplayInput, ReplayedJob};
 use rest_model::route::Nothing;
 use rest_model::routes::{Job, JobWithTimeline, ListJobs, ListParts, Part, QueuePath, ReplayJob, ShowJob};
 use rest_model::timeline::JobQuery;
-use rest_model::workflow::UnfinishedStep;
 use serde_json::json;
 
 use super::fields::merge;
 use super::name::{HasName, JobName};
-use super::printed::{self, Output, ago, tenant_option, time};
-use super::summary;
+use super::printed::{self, Output, tenant_option};
+use super::rows::{self, SHOWN_MAX};
 use crate::connection::request::{Answer, Request, documents, read_rows};
 use crate::connection::session::Session;
 use crate::display::output::{counted, or_dash};
 use crate::display::progress::Progress;
-use crate::display::shell::quote;
-use crate::display::table::Table;
 use crate::display::terminal::blank;
-use crate::display::time::age;
 use crate::display::verbatim;
 use crate::invocation::dry_run;
 use crate::invocation::failure::{Failure, Kind};
-use crate::invocation::hints::with_account;
 
-/// Number of workflow parts that `jobs show` lists without `--parts`. Failed steps beyond this number are listed too.
-const SHOWN_MAX: usize = 20;
 const PAGE: usize = 1_000;
 
-/// Shows a job with its first `SHOWN_MAX` workflow parts and all failed steps, or with all parts if `wants_all` is set.
-/// The JSON output has the parts in `listed_parts`. With `wants_payload`, the job's unread messages follow.
+/// Shows a job with its first `SHOWN_MAX` workflow rows and all failed steps, or with all rows if `wants_all` is set.
+/// The JSON output also has the stored parts in `listed_parts`. With `wants_payload`, the job's unread messages follow.
 pub(super) fn show(
     session: &mut Session,
     mut job: Answer<JobWithTimeline>,
     wants_all: bool,
     wants_payload: bool,
 ) -> Result<Output, Failure> {
-    let mut parts = Vec::new();
     if job.workflow().parts > Some(0) {
         let max = if wants_all { usize::MAX } else { SHOWN_MAX };
-        parts = list(session, &job.name(), None, max)?;
+        let mut parts = list(session, &job.name(), None, max)?;
         // The server lists steps first, so unshown steps can exist only if the last part shown is a step.
         if !wants_all && parts.get(SHOWN_MAX - 1).is_some_and(|last| last.kind == "step") {
             let others = list(session, &job.name(), Some("step"), usize::MAX)?
@@ -73,8 +64,8 @@ pub(super) fn show(
         }
     }
 
-    let parts = parts.into_iter().map(|part| part.reply).collect();
-    let mut text = with_table(&job, parts, &tenant_option(session));
+    let mut text = printed::job(&job, &tenant_option(session));
+    text += &rows::table(session, &job.reply.job, &mut job.document, wants_all)?;
 
     if wants_payload && job.workflow().unread > Some(0) {
         let messages = unread_messages(session, &job.name())?;
@@ -127,95 +118,6 @@ fn is_listed_as_held_back(session: &mut Session, job: &Job) -> bool {
         .first()
         .and_then(|listed| listed.summary().wait.as_ref());
     wait.is_some_and(|wait| wait.held_back == Some(true))
-}
-
-/// Formats a job followed by a table of its workflow `parts`, sorted by start time.
-fn with_table(job: &Answer<JobWithTimeline>, mut parts: Vec<Part>, tenant: &str) -> String {
-    let unrecorded = unrecorded_step(job, &parts);
-    if parts.is_empty() && unrecorded.is_none() && unfinished_steps(job).is_empty() {
-        return printed::job(job, tenant);
-    }
-
-    // Children added by one call have the same start time. Sorting them by name length puts `a.9` before `a.10`.
-    parts.sort_by_cached_key(|part| (part.started, part.name.len()));
-    let unfinished = unfinished_steps(job).iter().map(|step| unfinished_row(job, step));
-    let rows: Vec<_> = parts
-        .iter()
-        .map(row)
-        .chain(unfinished)
-        .chain(unrecorded)
-        .collect();
-    let header = ["PART", "TYPE", "STATE", "STARTED", "TOOK", "JOB", "ERROR"];
-    let table = Table::new(header, &rows).optional(&["TOOK", "STARTED"]).text();
-
-    let more = match u64::from(job.workflow().parts.unwrap_or(0)).saturating_sub(parts.len() as u64) {
-        0 => String::new(),
-        more => {
-            let name = job.name().to_string();
-            let more = counted(more, "more part");
-            let name = quote(&name);
-            with_account(&format!("{more}: holdfast jobs show {name}{tenant} --parts\n"))
-        }
-    };
-    format!("{}\n{table}{more}", printed::job(job, tenant))
-}
-
-fn unfinished_steps(job: &Job) -> &[UnfinishedStep] {
-    job.workflow().unfinished_steps.as_deref().unwrap_or_default()
-}
-
-/// Returns a table row for the step in which the job failed, unless that step is in `parts` or unfinished. A retryable
-/// step failure is not recorded as a part.
-fn unrecorded_step(job: &Job, parts: &[Part]) -> Option<[String; 7]> {
-    let name = job.summary().failed_step.as_deref()?;
-    let is_listed = parts.iter().any(|part| part.kind == "step" && part.name == name)
-        || unfinished_steps(job).iter().any(|step| step.name == name);
-    (!is_listed).then(|| [name, "step", "failed", "-", "-", "-", summary::error_code(job)].map(str::to_owned))
-}
-
-/// Returns a table row for a step that has begun and has no outcome yet.
-fn unfinished_row(job: &Job, step: &UnfinishedStep) -> [String; 7] {
-    let seconds_left = time(step.retry_at).as_second() - Timestamp::now().as_second();
-    let state = match &*job.state {
-        "running" if step.running => "running".to_owned(),
-        "quarantined" => "unfinished".to_owned(),
-        _ if seconds_left > 0 => format!("retry in {}", age(seconds_left.unsigned_abs())),
-        _ if step.attempts > 0 => "retry due".to_owned(),
-        _ => "unfinished".to_owned(),
-    };
-
-    let is_last_error = job.summary().failed_step.as_ref() == Some(&step.name);
-    let error = match (is_last_error, step.attempts) {
-        (false, 0) => "-".to_owned(),
-        (true, 0) => summary::error_code(job).to_owned(),
-        (false, count) => counted(count, "failed attempt"),
-        (true, count) => format!(
-            "{}, {}",
-            summary::error_code(job),
-            counted(count, "failed attempt")
-        ),
-    };
-
-    [&*step.name, "step", &state, "-", "-", "-", &error].map(blank)
-}
-
-fn row(part: &Part) -> [String; 7] {
-    let started = Some(part.started);
-    let ended = part.ended;
-    let took = match time(ended).as_millisecond() - time(started).as_millisecond() {
-        _ if ended.is_none() => "-".to_owned(),
-        millis @ ..1_000 => format!("{}ms", millis.max(0)),
-        millis => age(millis.unsigned_abs() / 1_000),
-    };
-    [
-        blank(&part.name),
-        blank(&part.kind),
-        blank(&part.state),
-        ago(started),
-        took,
-        or_dash(part.id.as_ref().map(|_| JobName::from_child(part))),
-        summary::part_failure(part),
-    ]
 }
 
 /// Replays the quarantined children of a job, and then the job itself if it is quarantined. The JSON output is the job

@@ -19,7 +19,7 @@ use super::all_schedules::{self, next_cell, next_runs, overdue_note, overdue_rea
 use super::fields::{JobFields, merge, random_id};
 use super::filter::operator_options;
 use super::name::JobName;
-use super::printed::{Output, backoff, cell, labelled, labelled_once, state, user_json};
+use super::printed::{Output, backoff, cell, labelled, labelled_once, submitted, user_json};
 use crate::connection::operator::Operator;
 use crate::connection::request::{Answer, JobsRoute, documents, read_rows, without_nulls};
 use crate::connection::session::{Session, SessionOptions, confirm};
@@ -238,7 +238,7 @@ impl OneSchedule {
             id: Some(id.map_or_else(random, Ok)?),
         };
         let job = self.call::<RunSchedule>(session, &Nothing {}, &input)?;
-        Ok(Output::from_response("schedule.run", job, state))
+        Ok(Output::from_response("schedule.run", job, submitted))
     }
 
     fn delete(&self, session: &mut Session, yes: bool) -> Result<Output, Failure> {

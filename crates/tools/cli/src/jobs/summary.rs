@@ -1,8 +1,7 @@
 //! Short descriptions of why a job is waiting or has failed, worded the same in every list and page.
 
 use jiff::Timestamp;
-use rest_model::parts::PartErrorView;
-use rest_model::routes::{Job, Part};
+use rest_model::routes::Job;
 use rest_model::time::Time;
 
 use super::waits;
@@ -37,10 +36,12 @@ pub(super) fn waits_for(job: &Job, wanted: &str) -> bool {
     })
 }
 
-/// Returns the job's state, with a note while a cancelled job runs its undos.
+/// Returns the job's state, with a note while a cancel waits for a worker.
 pub(super) fn state(job: &Job) -> String {
     if job.workflow().cancelling == Some(true) {
         format!("{} (cancelling)", job.state)
+    } else if job.summary().cancel_requested == Some(true) {
+        format!("{} (cancellation requested)", job.state)
     } else {
         job.state.to_string()
     }
@@ -107,17 +108,8 @@ pub(super) fn failure(job: &Job) -> String {
     in_step(error_code(job), job.summary().failed_step.as_deref())
 }
 
-/// Formats the error code and failed step of a workflow part (step, child, signal or timer), like [`failure`].
-pub(super) fn part_failure(part: &Part) -> String {
-    let error = part.error.as_ref();
-    or_dash(error.map(|error| in_step(code_of(error), error.step.as_deref())))
-}
-
-fn code_of<'a>(error: &'a PartErrorView<'_>) -> &'a str {
-    error.error_code.as_deref().unwrap_or(&error.code)
-}
-
-fn in_step(code: &str, step: Option<&str>) -> String {
+/// Formats an error code with the step in which the error occurred.
+pub(super) fn in_step(code: &str, step: Option<&str>) -> String {
     match step {
         Some(step) => format!("{code} in {step}"),
         None => code.to_owned(),

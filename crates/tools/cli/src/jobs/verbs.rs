@@ -133,7 +133,7 @@ Examples:
   holdfast jobs replay exports/export-42
   holdfast jobs replay exports --code max_attempts --canary 10 --rate 50/s")]
     Replay(Box<Replay>),
-    /// Shows or changes the concurrency and rate limits of a queue, and how long it keeps quarantined jobs.
+    /// Shows or changes the concurrency and rate limits of a queue, and how long it keeps quarantined jobs. Also lists the groups that are held back or at their rate.
     Limits(Limits),
 }
 
@@ -184,6 +184,9 @@ pub(super) struct Replay {
     /// Keeps the steps, signals, children and idempotency keys of one workflow, which a new input would drop.
     #[arg(long, conflicts_with_all = ["fresh", "children"])]
     keep_steps: bool,
+    /// Runs one workflow again from a step whose failure is recorded, and repeats the steps and sleeps after it. With a new input, it needs --keep-steps.
+    #[arg(long, value_name = "STEP", conflicts_with_all = ["fresh", "children", "accept_path", "stop"])]
+    from_step: Option<String>,
     /// Replays the quarantined children of one workflow, then the job itself if it is quarantined.
     #[arg(long, conflicts_with_all = ["fresh", "payload", "body", "group", "payload_version"])]
     children: bool,
@@ -441,9 +444,9 @@ impl Replay {
                 "leave it out: a replay with the same input keeps the steps anyway",
             ));
         }
-        if job.is_none() && (self.fresh || self.children) {
+        if job.is_none() && (self.fresh || self.children || self.from_step.is_some()) {
             return Err(usage(
-                "--fresh and --children apply to one job",
+                "--from-step, --fresh and --children apply to one job",
                 "name the job as QUEUE/ID",
             ));
         }
@@ -481,6 +484,7 @@ impl Replay {
             payload_version: self.targets.filter.payload_version,
             fresh: self.fresh.then_some(true),
             keep_steps: self.keep_steps.then_some(true),
+            from_step: self.from_step.clone(),
             accept_path: self.accept_path.then_some(true),
             ..ReplayInput::default()
         };
@@ -599,6 +603,6 @@ fn quarantine(session: &mut Session, given: &str) -> Result<Output, Failure> {
     merge(&mut document, json!({ "queue": queue, "replay": replay }));
 
     let tenant = tenant_option(session);
-    let text = printed::quarantine(queue, &tenant, &reply.groups, source.as_deref(), latest.as_ref());
+    let text = printed::quarantine(queue, &tenant, &reply, source.as_deref(), latest.as_ref());
     Ok(Output::new("jobs.quarantine", text, document))
 }

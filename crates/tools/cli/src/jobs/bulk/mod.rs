@@ -15,9 +15,10 @@ use admin_model::jobs::{
 use admin_model::operations::{Operation, OperationState, Progress};
 use admin_model::paths::AccountPath;
 use admin_model::route::Nothing;
+use rest_model::queue_control::JobsActionOutcome;
 
 use self::extent::{Extent, confirm_action};
-use self::outcome::{nothing_matches, output, require_all_done, summary_line};
+use self::outcome::{add, nothing_matches, outcome_of, output, require_all_done, summary_line};
 pub(super) use self::targets::Targets;
 use self::with_key::KeyAction;
 use super::filter::{Filter, account, operator_options};
@@ -59,6 +60,8 @@ impl Targets {
             ("--state", filter.state.is_some()),
             ("--kind", filter.kind.is_some()),
             ("--group", filter.group.is_some()),
+            ("--schedule", filter.schedule.is_some()),
+            ("--unread", filter.unread),
             ("--code", filter.code.is_some()),
             ("--payload-version", filter.payload_version.is_some()),
             ("--waiting-for", filter.waiting_for.is_some()),
@@ -141,12 +144,11 @@ impl Targets {
             .iter()
             .map(|operation| line(action, &operation.progress))
             .collect();
-        let done = operations.iter().map(|operation| operation.progress.done).sum();
-        let skipped = operations
-            .iter()
-            .map(|operation| operation.progress.skipped)
-            .sum();
-        Ok(output(action, text, (done, skipped), &operations))
+        let mut sum = JobsActionOutcome::default();
+        for operation in &operations {
+            add(&mut sum, &outcome_of(&operation.progress));
+        }
+        Ok(output(action, text, &sum, &operations))
     }
 
     fn queue_and_jobs(&self) -> Result<(Option<&str>, Vec<NamedJob>), Failure> {
@@ -164,6 +166,7 @@ impl Targets {
                 let named = jobs.iter().map(|&(queue, id)| NamedJob {
                     queue: queue_name(queue).to_owned(),
                     id: id.to_owned(),
+                    ..NamedJob::default()
                 });
                 Ok((Some(first), named.collect()))
             }
@@ -249,7 +252,7 @@ impl Targets {
 
         let ended = ops::watch(operator, id, as_json)?;
         if self.names.len() > 1 {
-            require_all_done(ended.progress.skipped, ended.progress.total)?;
+            require_all_done(&outcome_of(&ended.progress))?;
         }
 
         Ok(ended)
@@ -262,6 +265,8 @@ fn matches_query(action: BulkJobAction, tenant: Option<String>, criteria: JobCri
         state,
         kind,
         group,
+        schedule,
+        unread,
         reason,
         payload_version,
         text,
@@ -276,6 +281,8 @@ fn matches_query(action: BulkJobAction, tenant: Option<String>, criteria: JobCri
         state,
         kind,
         group,
+        schedule,
+        unread,
         reason,
         payload_version: payload_version.map(|version| version.to_string()),
         text,
@@ -328,7 +335,7 @@ fn line(action: BulkJobAction, operation: &Progress) -> String {
         return format!("{source}: started; to follow it: holdfast ops watch {id}\n");
     }
 
-    summary_line(action, source, operation.done, operation.skipped)
+    summary_line(action, source, &outcome_of(operation))
 }
 
 pub(super) fn usage(cause: &str, hint: &str) -> Failure {

@@ -1,24 +1,51 @@
 //! The words and the output with which a bulk action ends.
 
 use admin_model::jobs::BulkJobAction;
-use admin_model::operations::Operation;
+use admin_model::operations::{Operation, Progress};
+use rest_model::queue_control::JobsActionOutcome;
 use serde_json::json;
 
 use crate::connection::request::{Answer, documents};
 use crate::display::output::counted;
 use crate::invocation::failure::{Failure, Kind};
-use crate::jobs::printed::Output;
+use crate::jobs::printed::{Output, skip_reasons};
 
-/// Fails if some of the `total` jobs that were named by id were skipped.
-pub(super) fn require_all_done(skipped: u64, total: u64) -> Result<(), Failure> {
+/// Returns the counts of an operation in the form of the jobs API, in which `done` includes `requested`.
+pub(super) fn outcome_of(operation: &Progress) -> JobsActionOutcome {
+    JobsActionOutcome {
+        done: operation.done + operation.requested,
+        requested: operation.requested,
+        skipped: operation.skipped,
+        skipped_by_reason: operation.skipped_by_reason.clone(),
+        next: None,
+    }
+}
+
+/// Adds the counts of one page or one account to `sum`.
+pub(super) fn add(sum: &mut JobsActionOutcome, part: &JobsActionOutcome) {
+    sum.done += part.done;
+    sum.requested += part.requested;
+    sum.skipped += part.skipped;
+    for (reason, count) in &part.skipped_by_reason {
+        *sum.skipped_by_reason.entry(reason.clone()).or_default() += count;
+    }
+}
+
+/// Fails if some of the jobs that were named by id were skipped.
+pub(super) fn require_all_done(outcome: &JobsActionOutcome) -> Result<(), Failure> {
+    let skipped = outcome.skipped;
     if skipped == 0 {
         return Ok(());
     }
 
     Err(Failure::new(
         Kind::Partial,
-        format!("{skipped} of {total} jobs were skipped"),
-        "they do not exist, or their state does not allow the action",
+        format!(
+            "{skipped} of {} jobs were skipped{}",
+            outcome.done + skipped,
+            requested_clause(outcome)
+        ),
+        skip_reasons(&outcome.skipped_by_reason),
         "check their states: holdfast jobs list",
     ))
 }
@@ -37,33 +64,44 @@ pub(super) fn nothing_matches(action: BulkJobAction) -> Failure {
 pub(super) fn output(
     action: BulkJobAction,
     text: String,
-    (done, skipped): (u64, u64),
+    outcome: &JobsActionOutcome,
     operations: &[Answer<Operation>],
 ) -> Output {
-    let document =
-        json!({ "action": action, "done": done, "skipped": skipped, "operations": documents(operations) });
+    let document = json!({
+        "action": action,
+        "done": outcome.done,
+        "requested": outcome.requested,
+        "skipped": outcome.skipped,
+        "skipped_by_reason": outcome.skipped_by_reason,
+        "operations": documents(operations),
+    });
     Output::new("jobs.bulk", text, document)
 }
 
 /// Formats the result of an action on the jobs of `source`, which is an account or a queue.
-pub(super) fn summary_line(action: BulkJobAction, source: &str, done: u64, skipped: u64) -> String {
-    let or_other = match action {
-        BulkJobAction::Replay => {
-            ", or whose unique key is taken, or whose parent no longer wants them, or that have expired"
-        }
-        BulkJobAction::Run => ", or that are suspended workflows",
-        BulkJobAction::Cancel | BulkJobAction::Discard => "",
-    };
-    let skipped = match skipped {
+pub(super) fn summary_line(action: BulkJobAction, source: &str, outcome: &JobsActionOutcome) -> String {
+    let skipped = match outcome.skipped {
         0 => String::new(),
-        count => format!("; skipped {count} that had changed{or_other}"),
+        count => format!("; skipped {count} ({})", skip_reasons(&outcome.skipped_by_reason)),
     };
 
     format!(
-        "{source}: {} completed for {}{skipped}\n",
+        "{source}: {} completed for {}{}{skipped}\n",
         words(action).0,
-        counted(done, "job")
+        counted(outcome.done.saturating_sub(outcome.requested), "job"),
+        requested_clause(outcome)
     )
+}
+
+/// Returns a clause about the cancelled jobs that have not ended yet, or an empty string if there are none.
+fn requested_clause(outcome: &JobsActionOutcome) -> String {
+    match outcome.requested {
+        0 => String::new(),
+        count => format!(
+            "; cancellation requested for {} that a worker has yet to stop or undo",
+            counted(count, "job")
+        ),
+    }
 }
 
 /// Returns the verb for an action, and the job states in which the action is allowed.

@@ -10,7 +10,7 @@ use rest_model::routes::{
 use rest_model::timeline::JobQuery;
 
 use super::extent::{Extent, confirm_action};
-use super::outcome::{nothing_matches, output, require_all_done, summary_line};
+use super::outcome::{add, nothing_matches, output, require_all_done, summary_line};
 use super::targets::Targets;
 use crate::connection::request::Request;
 use crate::connection::session::{Session, account_of};
@@ -62,14 +62,14 @@ impl KeyAction {
         let url = session.queue_url(&queue)?;
         let account = account_of(&url);
 
-        let (done, skipped) = if jobs.is_empty() {
+        let outcome = if jobs.is_empty() {
             self.apply_to_matches(session, targets, (account, &queue), as_json)?
         } else {
             self.apply_to_named(session, account, jobs, targets.yes)?
         };
 
-        let text = summary_line(self.action(), &format!("{account}/{queue}"), done, skipped);
-        Ok(output(self.action(), text, (done, skipped), &[]))
+        let text = summary_line(self.action(), &format!("{account}/{queue}"), &outcome);
+        Ok(output(self.action(), text, &outcome, &[]))
     }
 
     /// Returns the numbers of jobs that were changed and skipped.
@@ -79,7 +79,7 @@ impl KeyAction {
         targets: &Targets,
         (account, queue): (&str, &str),
         as_json: bool,
-    ) -> Result<(u64, u64), Failure> {
+    ) -> Result<JobsActionOutcome, Failure> {
         let filter = &targets.filter;
         let path = QueuePath::new(queue);
         let mut input = JobsActionInput {
@@ -106,19 +106,17 @@ impl KeyAction {
 
         input.dry_run = None;
         let progress = Progress::new("processing", count, as_json).quiet_in_logs();
-        let mut done = 0;
-        let mut skipped = 0;
+        let mut sum = JobsActionOutcome::default();
         loop {
             let Request { method, target } = self.for_matches(&path, &input);
             let page = session.rest_as::<JobsActionOutcome>(method, &target);
-            let page = page.map_err(|failure| after_changes(failure, done))?.reply;
+            let page = page.map_err(|failure| after_changes(failure, sum.done))?.reply;
 
-            done += page.done;
-            skipped += page.skipped;
-            progress.set_done(done + skipped);
+            add(&mut sum, &page);
+            progress.set_done(sum.done + sum.skipped);
 
             if page.next.is_none() {
-                return Ok((done, skipped));
+                return Ok(sum);
             }
             input.after = page.next;
         }
@@ -131,7 +129,7 @@ impl KeyAction {
         account: &str,
         jobs: &[NamedJob],
         yes: bool,
-    ) -> Result<(u64, u64), Failure> {
+    ) -> Result<JobsActionOutcome, Failure> {
         let queue = &jobs[0].queue;
         let mut ids: Vec<_> = jobs.iter().map(|job| job.id.as_str()).collect();
         ids.sort_unstable();
@@ -149,37 +147,50 @@ impl KeyAction {
             yes,
         )?;
 
-        let mut done = 0;
+        let mut outcome = JobsActionOutcome::default();
         for id in ids {
-            let applied = unless_skipped(self.apply_to_one(session, &JobName::new(queue, id).path()));
-            let applied = applied.map_err(|failure| after_changes(failure, done))?;
-            done += u64::from(applied == Some(true));
+            let applied = self.apply_to_one(session, &JobName::new(queue, id).path(), &mut outcome);
+            applied.map_err(|failure| after_changes(failure, outcome.done))?;
         }
 
-        require_all_done(total - done, total)?;
-        Ok((done, 0))
+        require_all_done(&outcome)?;
+        Ok(outcome)
     }
 
-    /// Returns whether the job was changed. The calls for one job accept more states than a bulk action does, so the
-    /// state is checked first.
-    fn apply_to_one(self, session: &mut Session, path: &JobPath) -> Result<bool, Failure> {
-        let job = session.rest_fetch::<ShowJob>(path, &JobQuery::default())?;
-        if !self.applies_to(&job) {
-            return Ok(false);
+    /// Applies the action to one job, and counts the result in `outcome`. The calls for one job accept more states than
+    /// a bulk action does, so the state is checked first.
+    fn apply_to_one(
+        self,
+        session: &mut Session,
+        path: &JobPath,
+        outcome: &mut JobsActionOutcome,
+    ) -> Result<(), Failure> {
+        let job = unless_skipped(session.rest_fetch::<ShowJob>(path, &JobQuery::default()))?;
+        if let Some(reason) = job.map_or(Some("gone"), |job| self.skip_reason(&job)) {
+            outcome.skip(reason, 1);
+            return Ok(());
         }
 
         let Request { method, target } = self.for_one(path);
-        session.rest(method, &target)?;
-        Ok(true)
+        match unless_skipped(session.rest_as::<Job>(method, &target))? {
+            Some(job) => {
+                outcome.done += 1;
+                outcome.requested += u64::from(matches!(self, Self::Cancel) && job.state != "cancelled");
+            }
+            None => outcome.skip("changed", 1),
+        }
+        Ok(())
     }
 
-    fn applies_to(self, job: &Job) -> bool {
-        let state = &*job.state;
-        match self {
-            // Running a suspended workflow would time its wait out.
-            Self::Run => matches!(state, "queued" | "waiting") && !waits_for(job, "suspended"),
-            Self::Cancel => matches!(state, "queued" | "waiting" | "running"),
-            Self::Discard => state == "quarantined",
+    /// Returns the server's code for the reason that a bulk action leaves the job as it is, if there is one.
+    fn skip_reason(self, job: &Job) -> Option<&'static str> {
+        match (self, &*job.state) {
+            (_, "succeeded" | "cancelled" | "discarded") => Some("ended"),
+            (Self::Run, "waiting") if waits_for(job, "suspended") => Some("workflow_waits"),
+            (Self::Run, "queued" | "waiting")
+            | (Self::Cancel, "queued" | "waiting" | "running")
+            | (Self::Discard, "quarantined") => None,
+            (Self::Run | Self::Cancel | Self::Discard, _) => Some("wrong_state"),
         }
     }
 

@@ -39,6 +39,7 @@ pub(in crate::jobs) fn job(job: &Answer<JobWithTimeline>, tenant: &str) -> Strin
         ("created", or_dash(job.created.as_ref())),
         ("run at", or_dash(job.run_at.as_ref())),
         ("expires at", or_dash(job.expires_at.as_ref())),
+        ("failure hook", or_dash(failure_hook(job))),
         ("schedule", or_dash(job.schedule.as_ref())),
         ("scheduled at", or_dash(job.scheduled_at.as_ref())),
         ("unique key", or_dash(job.options.unique_key.as_ref())),
@@ -106,6 +107,7 @@ fn workflow(job: &Job) -> Vec<(&'static str, String)> {
     }
     lines.extend(labelled_once("waiting for", awaited));
 
+    lines.push(("if run now", or_dash(run_effect(job))));
     lines.push(("unread messages", or_dash(workflow.unread)));
     let due = workflow.undos.as_deref().filter(|steps| !steps.is_empty());
     lines.push(("undos due", or_dash(due.map(step_list))));
@@ -124,6 +126,27 @@ fn workflow(job: &Job) -> Vec<(&'static str, String)> {
     lines.push(("parts forgotten", or_dash(workflow.parts_forgotten)));
     lines.push(("continuations", or_dash(job.continuations)));
     lines
+}
+
+fn failure_hook(job: &Job) -> Option<String> {
+    match &job.next_state {
+        Some(state) => Some(format!("due; then the job is {state}")),
+        None => (job.summary().has_failure_hook == Some(true))
+            .then(|| "runs if the job fails for good".to_owned()),
+    }
+}
+
+/// Describes what `jobs run` would do to a suspended workflow.
+fn run_effect(job: &Job) -> Option<&'static str> {
+    match job.summary().run_effect.as_deref()? {
+        "retries_step" => Some("its steps are retried"),
+        "ends_sleep" => Some("its sleep ends"),
+        "times_out_signal" => Some("its wait for a signal times out"),
+        "times_out_message" => Some("its wait for a message times out"),
+        "times_out_select" => Some("its select times out"),
+        "times_out_children" => Some("its wait for children times out"),
+        _ => None,
+    }
 }
 
 fn children_by_state(children: &ChildCounts) -> String {

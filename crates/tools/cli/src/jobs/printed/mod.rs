@@ -12,7 +12,8 @@ pub(super) use details::job;
 pub(super) use events::timeline;
 pub(super) use lists::{JobRow, list, list_all};
 pub(super) use outcomes::{
-    cancelled, due_undos, ended, holds_key, replaced, state, submitted, unwanted, with_skipped_undos,
+    cancelled, due_undos, ended, holds_key, replaced, skip_reasons, state, submitted, unwanted,
+    with_skipped_undos,
 };
 pub(super) use output::{Output, tenant_option};
 pub(super) use quarantines::{GroupRow, quarantine, quarantine_all, replay};

@@ -1,5 +1,7 @@
 //! Formats the state in which a command has left one job.
 
+use std::collections::BTreeMap;
+
 use rest_model::routes::{Job, JobWithTimeline};
 use serde_json::Value;
 
@@ -120,4 +122,27 @@ pub(in crate::jobs) fn unwanted(count: u64) -> String {
     }
     let count = counted(count, "child job");
     format!("skipped {count} whose parent has ended or gone on; discard them, or replay them by ID\n")
+}
+
+/// Describes the jobs that an action has skipped, as in `2 that had ended, 1 whose lifetime is over`.
+pub(in crate::jobs) fn skip_reasons(by_reason: &BTreeMap<String, u64>) -> String {
+    let describe = |(reason, count): (&String, &u64)| {
+        let words = match reason.as_str() {
+            "gone" => "not found",
+            "changed" => "that had changed",
+            "ended" => "that had ended",
+            "wrong_state" => "whose state does not allow the action",
+            "workflow_waits" => "whose workflow's wait would time out",
+            "not_wanted" => "whose parent no longer wants them",
+            "expired" => "whose lifetime is over",
+            "key_taken" => "whose unique key another job holds",
+            other => other,
+        };
+        format!("{count} {}", blank(words))
+    };
+
+    if by_reason.is_empty() {
+        return "the server has not recorded why".to_owned();
+    }
+    by_reason.iter().map(describe).collect::<Vec<_>>().join(", ")
 }

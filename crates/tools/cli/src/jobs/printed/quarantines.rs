@@ -1,8 +1,9 @@
 //! Formats the groups of quarantined jobs, and the progress of their replay.
 
-use rest_model::replay::{BulkReplay, Group};
+use rest_model::replay::{BulkReplay, Group, Groups};
 use rest_model::time::Time;
 
+use super::outcomes::skip_reasons;
 use super::values::{ago, cell};
 use crate::display::output::counted;
 use crate::display::shell::option;
@@ -60,7 +61,11 @@ pub(in crate::jobs) fn quarantine_all(groups: &[GroupRow], count: u64, uses_key:
         format!(" --tenant {account}")
     };
     let total = counted(count, "job");
-    format!("{table}total: {total}\n{}", replay_hint(queue, &tenant, code))
+    let unlisted = unlisted(count, groups.iter().map(|group| group.count).sum());
+    format!(
+        "{table}{unlisted}total: {total}\n{}",
+        replay_hint(queue, &tenant, code)
+    )
 }
 
 /// Formats the quarantine groups of one queue, and the progress of its latest bulk replay. `source` is a queue that
@@ -68,7 +73,7 @@ pub(in crate::jobs) fn quarantine_all(groups: &[GroupRow], count: u64, uses_key:
 pub(in crate::jobs) fn quarantine(
     queue: &str,
     tenant: &str,
-    groups: &[Group<'_>],
+    Groups { groups, count }: &Groups<'_>,
     source: Option<&str>,
     latest: Option<&BulkReplay<'_>>,
 ) -> String {
@@ -93,6 +98,7 @@ pub(in crate::jobs) fn quarantine(
         Table::new(header, &rows).optional(&optional).text()
     };
 
+    printed += &unlisted(*count, groups.iter().map(|group| group.count).sum());
     if let Some(source) = source {
         printed += &with_account(&format!(
             "it is a dead-letter queue; try: holdfast jobs quarantine {source}{tenant}\n"
@@ -120,6 +126,18 @@ pub(in crate::jobs) fn replay(queue: &str, tenant: &str, replay: &BulkReplay<'_>
         ))
 }
 
+/// Returns a line about the jobs in the groups that the server does not list, or an empty string if all of the `count`
+/// jobs are `listed`.
+fn unlisted(count: u64, listed: u64) -> String {
+    match count.saturating_sub(listed) {
+        0 => String::new(),
+        more => with_account(&format!(
+            "not shown: {} in further groups; to list all: holdfast jobs list --state quarantined\n",
+            counted(more, "job")
+        )),
+    }
+}
+
 fn progress(replay: &BulkReplay<'_>) -> String {
     let why = if replay.status == "stopped" {
         " by a failed canary"
@@ -135,9 +153,11 @@ fn progress(replay: &BulkReplay<'_>) -> String {
         replay.quarantined,
         match replay.skipped {
             0 => String::new(),
+            count if replay.status == "running" => format!("skipped {} so far\n", counted(count, "job")),
             count => format!(
-                "skipped {} whose lifetime is over, or whose parent has ended or gone on; discard them, or replay them by ID\n",
-                counted(count, "job")
+                "skipped {} ({}); they stay in quarantine\n",
+                counted(count, "job"),
+                skip_reasons(&replay.skipped_by_reason)
             ),
         }
     )

@@ -54,6 +54,7 @@ POST /jobs/{queue}/{id}/parts p {"lease":LEASE,"retries":[{"name":"s","attempt":
 POST /jobs/{queue}/{id}/wait p {"lease":LEASE,"any":[{"name":"first","for":"message","of":"go"}]}
 POST /jobs/{queue}/{id}/wait p {"lease":LEASE,"any":[{"name":"s","for":"retry"},{"name":"other","for":"message"}]}
 GET /jobs/{queue}/{id}/parts p?type=message&output=true {}
+GET /jobs/{queue}/{id}/rows p?fold=true {}
 GET /jobs/{queue}/{id} p {}
 POST /jobs/{queue}/{id}/cancel p {}
 POST /claims/{queue} - {"lease_seconds":600}
@@ -71,6 +72,7 @@ GET /schedules/{queue} -?max=1 {}
 DELETE /schedules/{queue}/{name} s {}
 PUT /limits/{queue} - {"concurrency":1,"concurrency_per_group":1,"rate":{"jobs":1,"per_seconds":1},"rate_per_group":{"jobs":1,"per_seconds":1},"quarantine_seconds":600}
 GET /limits/{queue} - {}
+GET /limits/{queue}/groups -?max=1 {}
 DELETE /limits/{queue} - {}
 PUT /jobs/{queue}/{id} r {"unique_key":"r","unique_until":"started","replace":true,"expires_seconds":60,"on_failure":true,"group":"g"}
 POST /reports/{queue} - {"reports":[{"id":"r","step":"check"}],"claim":{"on_failure":["*"]}}

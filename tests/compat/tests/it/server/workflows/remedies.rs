@@ -37,7 +37,7 @@ fn no_bulk_replay_ships_what_a_parent_has_refunded() -> Result<()> {
     with_failed_child(&caller, "refunding")?;
 
     shell.done("jobs replay kids --code no_address --yes")?;
-    let skipped = "skipped 2 jobs whose lifetime is over, or whose parent has ended or gone on";
+    let skipped = "skipped 2 jobs (2 whose parent no longer wants them)";
     eventually(|| {
         says(
             &shell.done("jobs quarantine kids")?,

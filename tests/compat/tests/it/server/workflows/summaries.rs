@@ -153,8 +153,9 @@ fn a_failure_shows_its_step_and_a_child_its_own_error() -> Result<()> {
     parent.tell("fail", failure("Declined", "charge"))?;
 
     let shown = shell.done("jobs show flows/a")?;
+    let charge = row(&shown, "charge")?;
     ensure!(
-        row(&shown, "charge")? == "charge step failed - - - Declined",
+        charge.starts_with("charge step failed ~") && charge.ends_with(" - Declined"),
         "{shown}"
     );
     ensure!(
