@@ -133,7 +133,7 @@ fn a_bulk_cancel_takes_one_group_in_pages_and_leaves_later_jobs() -> Result<()> 
     put(&caller, "later", json!({ "group": "acme" }))?;
     let second = cancel(json!({ "group": "acme", "after": first["next"] }))?;
     ensure!(
-        second == json!({ "done": 80, "skipped": 0, "next": null }),
+        second == json!({ "done": 80, "requested": 0, "skipped": 0, "skipped_by_reason": {}, "next": null }),
         "{second}"
     );
 
