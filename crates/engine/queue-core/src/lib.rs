@@ -70,6 +70,7 @@ pub use error::{QueueError, Quota};
 pub use jobs::call::{ConfirmedChange, JobAnswer, JobCall, JobChange, JobSummary};
 pub use jobs::claimant::Claimant;
 pub use jobs::position::JobPosition;
+pub use jobs::rewind::RewindLimit;
 pub use jobs::schedule::{
     JobTemplate, OverdueTick, Schedule, ScheduleAnswer, ScheduleChange, ScheduleDefinition, ScheduleError,
     ScheduleKey, SchedulePage, ScheduleStep,
@@ -138,6 +139,7 @@ pub use topics::topic::{
 };
 pub use views::archives::{ArchiveView, ReplayView, TargetBacklog};
 pub use views::blocked_group::{BlockedGroup, BlockedGroups, HeadState};
+pub use views::held_groups::{HeldGroup, HeldGroups};
 pub use views::job_backlog::{Hold, JobBacklog, JobHolds};
 pub use views::oldest_job_worker::OldestJobWorker;
 pub use views::scan::{LocatedMessage, Retries, WEBHOOK_LEASE_SECONDS};
