@@ -165,6 +165,13 @@ pub enum ConfirmedChange {
         /// Whether the replay is rejected for a child job that its parent no longer needs.
         is_if_wanted: bool,
     },
+    /// See [`JobChange::Rewind`].
+    Rewind {
+        /// The failed step.
+        step: PartName,
+        /// Whether the job is replayed too.
+        replays: bool,
+    },
 }
 
 impl ConfirmedChange {
@@ -181,6 +188,10 @@ impl ConfirmedChange {
                 stamp: None,
                 is_if_wanted,
             } => Self::ReplayAcceptingPath { is_if_wanted },
+            JobChange::Rewind { step, replays } => Self::Rewind {
+                step: step.clone(),
+                replays: *replays,
+            },
             JobChange::ReplayIfWanted { stamp: Some(_) }
             | JobChange::ReplayAcceptingPath { stamp: Some(_), .. }
             | JobChange::IfUnchanged { .. }
@@ -204,6 +215,10 @@ impl From<&ConfirmedChange> for JobChange {
             &ConfirmedChange::ReplayAcceptingPath { is_if_wanted } => Self::ReplayAcceptingPath {
                 stamp: None,
                 is_if_wanted,
+            },
+            ConfirmedChange::Rewind { step, replays } => Self::Rewind {
+                step: step.clone(),
+                replays: *replays,
             },
         }
     }
