@@ -6,7 +6,26 @@ groups:
   - name: holdfast-queues
     rules:
       # Every node of a cluster has the series of all queues, hence max and not sum.
-      # The age also rises in a batch that drains and in a paused queue, so the findings decide. The trend stands in while they are incomplete.
+      # The queue's owner has stated how long work may wait, so this alert adds no delay. The metrics stand in while the findings are
+      # incomplete, and the last line covers queues without series of their own.
+      - alert: HoldfastWaitExceeded
+        expr: |
+          max by (job, tenant, queue) (holdfast_queue_findings{code="wait_exceeded"}) > 0
+          or max by (job, tenant, queue) (
+            holdfast_queue_oldest_due_message_age_seconds > holdfast_queue_max_wait_seconds
+            unless on (job) holdfast_findings_complete == 1
+          )
+          or on (job) max by (job) (holdfast_findings{code="wait_exceeded"}) > 0
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Messages of {{ or $labels.queue $labels.job }} wait too long"
+          description: "A due message has waited longer than its queue's acceptable wait. `holdfast status` shows how long, and any worker that holds it up."
+          runbook: docs/operations/runbooks.md#wait-exceeded
+
+      # The age also rises in a batch that drains and in a paused queue, so the findings decide. The trend stands in while they are incomplete,
+      # unless the queue has an acceptable wait.
       # Messages that nobody deletes are mostly in flight, where they are not due, so that finding needs no age.
       - alert: HoldfastAgeRising
         expr: |
@@ -17,6 +36,7 @@ groups:
               max by (job, tenant, queue) (deriv(holdfast_queue_oldest_due_message_age_seconds[10m])) > 0.1
               and max by (job, tenant, queue) (rate(holdfast_queue_sent_total[10m])) > 0
               unless on (job) holdfast_findings_complete == 1
+              unless on (job, tenant, queue) holdfast_queue_max_wait_seconds
             )
           )
           or max by (job, tenant, queue) (holdfast_queue_oldest_due_message_age_seconds)

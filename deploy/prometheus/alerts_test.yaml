@@ -94,6 +94,27 @@ tests:
         exp_samples:
           - {labels: '{alertname="HoldfastAgeRising", queue="forgotten"}', value: 1}
 
+  - name: a queue with an acceptable wait is judged by it alone, also while the findings are incomplete
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_queue_sent_total{job="holdfast", instance="a", tenant="1", queue="batch"}', values: '0+60x70'}
+      - {series: 'holdfast_queue_oldest_due_message_age_seconds{job="holdfast", instance="a", tenant="1", queue="batch"}', values: '0+60x70'}
+      - {series: 'holdfast_queue_max_wait_seconds{job="holdfast", instance="a", tenant="1", queue="batch"}', values: '3600x70'}
+      - {series: 'holdfast_queue_findings{job="holdfast", instance="a", tenant="1", queue="resets", code="wait_exceeded", level="warning"}', values: '_x30 1x40'}
+      - {series: 'holdfast_findings{job="holdfast", instance="a", code="wait_exceeded", level="warning", alert="HoldfastWaitExceeded"}', values: '_x30 1x40'}
+    promql_expr_test:
+      - expr: count by (alertname, queue) (ALERTS)
+        eval_time: 29m
+      - expr: count by (alertname, queue) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="HoldfastWaitExceeded", queue="resets"}', value: 1}
+      - expr: count by (alertname, queue) (ALERTS{alertstate="firing"})
+        eval_time: 61m
+        exp_samples:
+          - {labels: '{alertname="HoldfastWaitExceeded", queue="batch"}', value: 1}
+          - {labels: '{alertname="HoldfastWaitExceeded", queue="resets"}', value: 1}
+
   - name: two nodes report failing jobs, an unsupported kind, crashing workers and a blocked group
     interval: 1m
     input_series:

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use types::QueueName;
+use types::{QueueName, max_wait};
 use wire::{Pairs, Text};
 
 use crate::ApiError;
@@ -33,6 +33,7 @@ pub fn parse(tags: &Pairs<'_, Text<'_>>, queue: &QueueName) -> Result<Tags, ApiE
     let mut parsed = BTreeMap::new();
     for (key, value) in &tags.0 {
         check_tag(key, value)?;
+        check_setting(key, value)?;
         parsed.insert(Box::from(&**key), Box::from(&**value));
         check_count(parsed.len(), queue)?;
     }
@@ -49,6 +50,24 @@ pub fn check_together(present: &Tags, added: &Tags, queue: &QueueName) -> Result
 pub fn check_tag(key: &str, value: &str) -> Result<(), ApiError> {
     check_key(key)?;
     check_lengths(key, value)
+}
+
+/// Checks the value of a tag that holds a setting of the queue. Any other tag passes.
+pub fn check_setting(key: &str, value: &str) -> Result<(), ApiError> {
+    if key == max_wait::TAG {
+        max_wait::parse(value).map_err(|error| ApiError::InvalidParameterValue(error.to_string()))?;
+    }
+    Ok(())
+}
+
+/// Returns whether an existing queue's tags differ from those of a `CreateQueue` request. The acceptable wait counts
+/// only if the request states it, so that setting it does not break a program that creates its queue at every start.
+pub fn conflict(present: &Tags, requested: &Tags) -> bool {
+    let states_wait = requested.iter().any(|(key, _)| &**key == max_wait::TAG);
+    let compared = present
+        .iter()
+        .filter(|(key, _)| states_wait || &**key != max_wait::TAG);
+    !requested.is_empty() && !compared.eq(requested)
 }
 
 /// Checks the lengths of a tag's key and value, for any kind of resource.
@@ -92,6 +111,21 @@ fn check_count(count: usize, queue: &QueueName) -> Result<(), ApiError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_acceptable_wait_conflicts_only_with_a_request_that_states_another() {
+        let of = |pairs: &[(&str, &str)]| -> Tags {
+            let owned = pairs.iter().map(|&(key, value)| (key.into(), value.into()));
+            owned.collect()
+        };
+        let present = of(&[(max_wait::TAG, "300"), ("team", "a")]);
+
+        assert!(!conflict(&present, &of(&[])));
+        assert!(!conflict(&present, &of(&[("team", "a")])));
+        assert!(!conflict(&present, &present));
+        assert!(conflict(&present, &of(&[("team", "b")])));
+        assert!(conflict(&present, &of(&[(max_wait::TAG, "60"), ("team", "a")])));
+    }
 
     #[test]
     fn tags_are_bounded_and_ordered() {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use types::limits::{RETENTION_SECONDS, RETENTION_SECONDS_DEFAULT};
-use types::{QueueAddress, QueueKey, QueueName, TenantId};
+use types::{QueueAddress, QueueKey, QueueName, TenantId, max_wait};
 
 use crate::declared_option::{DeclaredOption, Kind};
 use crate::duration::{duration_text, range_text};
@@ -258,8 +258,23 @@ pub(crate) fn is_tag(key: &str, value: &str) -> bool {
         && value.chars().count() <= TAG_VALUE_CHARACTERS_MAX
 }
 
+/// Returns the declared tags, and the tag that stores `max_wait`.
 fn tags(table: &QueueTable) -> Result<Vec<(String, String)>, ConfigError> {
-    if table.tags.len() > TAGS_MAX || !table.tags.iter().all(|(key, value)| is_tag(key, value)) {
+    if table.tags.contains_key(max_wait::TAG) {
+        return Err(ConfigError::new(
+            format!("the tag {} cannot be declared", max_wait::TAG),
+            "the field max_wait sets it",
+            "write max_wait = \"5m\" instead",
+        )
+        .at(table.origin.clone()));
+    }
+
+    let mut tags = table.tags.clone();
+    if let Some(wait) = seconds(&table.fields, &table::MAX_WAIT)? {
+        tags.insert(max_wait::TAG.to_owned(), wait.to_string());
+    }
+
+    if tags.len() > TAGS_MAX || !tags.iter().all(|(key, value)| is_tag(key, value)) {
         return Err(ConfigError::new(
             "a queue cannot have these tags",
             "a queue has at most 50, with keys of 1 to 128 characters and values of at most 256",
@@ -267,7 +282,7 @@ fn tags(table: &QueueTable) -> Result<Vec<(String, String)>, ConfigError> {
         )
         .at(table.origin.clone()));
     }
-    Ok(table.tags.clone().into_iter().collect())
+    Ok(tags.into_iter().collect())
 }
 
 /// Reads a field that names a queue of this account, by its name, its URL or its ARN.

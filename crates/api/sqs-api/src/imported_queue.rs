@@ -192,8 +192,11 @@ impl<'a> Import<'a> {
     }
 
     fn tags(&mut self, tags: &Texts) -> Result<Tags, ApiError> {
-        tags.iter()
-            .try_for_each(|(key, value)| tags::check_lengths(key, value))?;
+        for (key, value) in tags {
+            tags::check_lengths(key, value)?;
+            tags::check_setting(key, value)?;
+        }
+
         self.tolerate("tags", tags::parse(&all_pairs(tags), &self.key.name).map(drop));
         Ok(tags
             .iter()

@@ -18,6 +18,7 @@ pub enum Action {
     GetQueueUrl,
     ListDeadLetterSourceQueues,
     ListMessageMoveTasks,
+    ListQueueTags,
     ListQueues,
     PurgeQueue,
     ReceiveMessage,
@@ -27,6 +28,7 @@ pub enum Action {
     SetQueueAttributes,
     StartMessageMoveTask,
     TagQueue,
+    UntagQueue,
 }
 
 impl Action {
@@ -45,6 +47,7 @@ impl Action {
             Self::GetQueueUrl => "AmazonSQS.GetQueueUrl",
             Self::ListDeadLetterSourceQueues => "AmazonSQS.ListDeadLetterSourceQueues",
             Self::ListMessageMoveTasks => "AmazonSQS.ListMessageMoveTasks",
+            Self::ListQueueTags => "AmazonSQS.ListQueueTags",
             Self::ListQueues => "AmazonSQS.ListQueues",
             Self::PurgeQueue => "AmazonSQS.PurgeQueue",
             Self::ReceiveMessage => "AmazonSQS.ReceiveMessage",
@@ -54,6 +57,7 @@ impl Action {
             Self::SetQueueAttributes => "AmazonSQS.SetQueueAttributes",
             Self::StartMessageMoveTask => "AmazonSQS.StartMessageMoveTask",
             Self::TagQueue => "AmazonSQS.TagQueue",
+            Self::UntagQueue => "AmazonSQS.UntagQueue",
         }
     }
 
@@ -71,6 +75,7 @@ impl Action {
             | Self::GetQueueUrl
             | Self::ListDeadLetterSourceQueues
             | Self::ListMessageMoveTasks
+            | Self::ListQueueTags
             | Self::ListQueues => false,
             Self::CancelMessageMoveTask
             | Self::ChangeMessageVisibility
@@ -86,7 +91,8 @@ impl Action {
             | Self::SendMessageBatch
             | Self::SetQueueAttributes
             | Self::StartMessageMoveTask
-            | Self::TagQueue => true,
+            | Self::TagQueue
+            | Self::UntagQueue => true,
         }
     }
 

@@ -26,6 +26,8 @@ pub struct QueueSample {
     pub oldest_age_seconds: f64,
     /// Time for which the oldest due (ready for delivery) message has waited, or 0 if no message is due.
     pub oldest_due_age_seconds: f64,
+    /// The acceptable wait of a due message, if the queue has one.
+    pub max_wait_seconds: Option<u64>,
     /// Messages sent. This counter and the following counters start at 0 when the server starts.
     pub sent: u64,
     /// Messages delivered to receivers.
@@ -124,6 +126,13 @@ static RUNNING: DeclaredMetric = queue_metric(
     Kind::Gauge,
     "jobs",
     "Jobs and messages of a queue that count against its concurrency. Absent for a queue without limits.",
+);
+
+static MAX_WAIT: DeclaredMetric = queue_metric(
+    "holdfast_queue_max_wait_seconds",
+    Kind::Gauge,
+    "seconds",
+    "The acceptable wait of a queue's due messages. Absent for a queue without this setting.",
 );
 
 type Reading = fn(&QueueSample) -> f64;
@@ -254,10 +263,18 @@ static DROPPED: DeclaredMetric = DeclaredMetric {
 /// Returns the declarations of the queue metrics.
 pub(crate) fn declared() -> impl Iterator<Item = &'static DeclaredMetric> {
     let readings = READINGS.iter().map(|(declared, _)| declared);
-    [&MESSAGES, &JOBS, &WAITING_JOBS, &FINDINGS, &LIMIT, &RUNNING]
-        .into_iter()
-        .chain(readings)
-        .chain([&TENANT_MESSAGES, &DROPPED])
+    [
+        &MESSAGES,
+        &JOBS,
+        &WAITING_JOBS,
+        &FINDINGS,
+        &LIMIT,
+        &RUNNING,
+        &MAX_WAIT,
+    ]
+    .into_iter()
+    .chain(readings)
+    .chain([&TENANT_MESSAGES, &DROPPED])
 }
 
 #[expect(clippy::cast_precision_loss, reason = "Prometheus has no other numbers")]
@@ -296,6 +313,7 @@ pub fn render_queues(queues: &[QueueSample], queues_max: usize) -> String {
 
     findings(&mut page, &shown);
     limits(&mut page, &shown);
+    max_waits(&mut page, &shown);
 
     for (declared, reading) in &READINGS {
         page.head(declared);
@@ -359,6 +377,16 @@ fn limits(page: &mut Page, queues: &[&QueueSample]) {
     for queue in limited() {
         let labels = [("tenant", &*queue.tenant), ("queue", &*queue.queue)];
         page.sample(RUNNING.name, "", &labels, queue.running);
+    }
+}
+
+fn max_waits(page: &mut Page, queues: &[&QueueSample]) {
+    page.head(&MAX_WAIT);
+    for queue in queues {
+        if let Some(seconds) = queue.max_wait_seconds {
+            let labels = [("tenant", &*queue.tenant), ("queue", &*queue.queue)];
+            page.sample(MAX_WAIT.name, "", &labels, seconds);
+        }
     }
 }
 

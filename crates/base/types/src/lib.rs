@@ -14,6 +14,7 @@ mod free_text;
 pub mod hex;
 mod ids;
 pub mod limits;
+pub mod max_wait;
 pub mod message_text;
 mod queue_address;
 mod queue_name;

@@ -44,6 +44,8 @@ pub(crate) struct QueueMeasurement {
     oldest_age_seconds: f64,
     /// Time for which the oldest due message has been due.
     oldest_due_age_seconds: f64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    max_wait_seconds: Option<u64>,
     /// Job counts in the order of [`State::ALL`]. Empty if the queue has no jobs.
     jobs: Vec<u64>,
     limits: JobLimits,
@@ -153,6 +155,7 @@ impl QueueMeasurement {
             ],
             oldest_age_seconds: queue.oldest.unwrap_or_default().as_secs_f64(),
             oldest_due_age_seconds: queue.oldest_due.unwrap_or_default().as_secs_f64(),
+            max_wait_seconds: queue.max_wait().as_ref().map(Duration::as_secs),
             jobs,
             limits: queue.limits,
             failed_attempts: totals.failed_attempts,
@@ -174,6 +177,7 @@ impl QueueMeasurement {
             bytes,
             oldest_age_seconds: self.oldest_age_seconds,
             oldest_due_age_seconds: self.oldest_due_age_seconds,
+            max_wait_seconds: self.max_wait_seconds,
             sent,
             received,
             deleted,

@@ -166,6 +166,7 @@ impl<'a> Describer<'a> {
             deleted_per_second: queue.rates.map(|rates| rates.deleted),
             outlook: queue_outlook(&self.outlook(queue), sample),
             oldest_due_age_seconds: view.oldest_due.as_ref().map(Duration::as_secs_f64),
+            max_wait_seconds: view.max_wait().as_ref().map(Duration::as_secs),
             waiting_jobs: view.jobs().next().map(|_| waiting_jobs(&view.job_backlog)),
             failed_attempts_total: view.totals.failed_attempts,
             expired_leases_total: view.totals.expired_leases,

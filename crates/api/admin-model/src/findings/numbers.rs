@@ -17,7 +17,7 @@ pub struct Numbers {
     /// Seconds until the oldest message reaches the end of the retention period
     #[serde(skip_serializing_if = "Option::is_none")]
     pub first_expires_in_seconds: Option<u64>,
-    /// Increase in visible messages per minute
+    /// Increase in visible messages per minute; absent while their number falls
     #[serde(skip_serializing_if = "Option::is_none")]
     pub per_minute: Option<u64>,
     /// Number of messages, jobs, requests, keys or other items that the finding is about; for `throttled`, per second
@@ -103,10 +103,13 @@ pub struct Numbers {
     /// The code of the jobs' last error
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error_code: Option<String>,
-    /// Seconds for which the oldest due message has waited, while consumers do not catch up
+    /// Seconds for which the oldest due message has waited, if that is too long
     #[serde(skip_serializing_if = "Option::is_none")]
     pub behind_seconds: Option<u64>,
-    /// The worker that runs the oldest running job
+    /// The acceptable wait that is set on the queue, in seconds
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_wait_seconds: Option<u64>,
+    /// The worker that runs the oldest running job of the queue, or of `group`
     #[serde(skip_serializing_if = "Option::is_none")]
     pub worker: Option<String>,
     /// The ids of up to 3 jobs that this worker runs

@@ -22,7 +22,7 @@ pub struct QueueOutlook {
     /// quarantine: affected jobs. With crash_loop: expired leases
     #[serde(skip_serializing_if = "Option::is_none")]
     pub count: Option<u64>,
-    /// With growing: growth of the backlog, in messages per minute
+    /// With growing: growth of the backlog, in messages per minute; absent while the backlog falls
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<u64>")]
     pub per_minute: Option<Number>,

@@ -29,6 +29,9 @@ pub struct Queue {
     /// Seconds for which the oldest due message has waited; null if no message is due. Delayed and in-flight messages
     /// are not due, nor are waiting and quarantined jobs
     pub oldest_due_age_seconds: Option<f64>,
+    /// The acceptable wait of a due message, from the tag `holdfast:max-wait-seconds`; absent if none is set
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_wait_seconds: Option<u64>,
     /// Absent if the queue has no jobs
     #[serde(skip_serializing_if = "Option::is_none")]
     pub waiting_jobs: Option<WaitingJobs>,

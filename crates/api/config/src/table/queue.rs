@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use types::limits;
+use types::{limits, max_wait};
 
 use crate::declared_option::{DeclaredOption, Kind};
 
@@ -54,6 +54,17 @@ pub(crate) static WAIT: DeclaredOption = DeclaredOption {
     ..DeclaredOption::BLANK
 };
 
+pub(crate) static MAX_WAIT: DeclaredOption = DeclaredOption {
+    name: "queue.max_wait",
+    kind: Kind::Duration(
+        Duration::from_secs(*max_wait::SECONDS.start() as u64)
+            ..=Duration::from_secs(*max_wait::SECONDS.end() as u64),
+    ),
+    doc: "The acceptable wait of a due message. A longer wait is a warning, and slow progress below it is not. It is \
+          stored as the tag `holdfast:max-wait-seconds`.",
+    ..DeclaredOption::BLANK
+};
+
 pub(crate) static MAX_MESSAGE_BYTES: DeclaredOption = DeclaredOption {
     name: "queue.max_message_bytes",
     kind: Kind::Bytes(*limits::MESSAGE_BYTES.start() as u64..=*limits::MESSAGE_BYTES.end() as u64),
@@ -92,13 +103,14 @@ pub(crate) const DLQ: &str = "queue.dlq";
 pub(crate) const TAGS: &str = "queue.tags";
 
 /// All fields except the tags.
-pub(crate) static FIELDS: [&DeclaredOption; 10] = [
+pub(crate) static FIELDS: [&DeclaredOption; 11] = [
     &NAME,
     &ACCOUNT,
     &VISIBILITY,
     &DELAY,
     &RETENTION,
     &WAIT,
+    &MAX_WAIT,
     &MAX_MESSAGE_BYTES,
     &CONTENT_BASED_DEDUPLICATION,
     &DLQ_QUEUE,

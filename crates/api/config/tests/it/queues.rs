@@ -49,6 +49,13 @@ tags = { b = '2', a = '' }
 }
 
 #[test]
+fn the_acceptable_wait_becomes_a_tag() {
+    let declared = queues("[[queue]]\nname = 'q'\nmax_wait = '5m'");
+    let tag = ("holdfast:max-wait-seconds".to_owned(), "300".to_owned());
+    assert_eq!(declared[0].tags, [tag]);
+}
+
+#[test]
 fn a_dead_letter_queue_comes_before_its_source() {
     let queue = |name: &str, dead: &str| {
         format!("[[queue]]\nname = '{name}'\ndlq = {{ queue = '{dead}', max_receives = 1 }}\n")
@@ -98,6 +105,7 @@ fn a_queue_that_cannot_be_made_is_refused_with_its_line() {
         ("visibility = '13h'", ["from 0s to 12h", "line 3"]),
         ("visibility = '1500ms'", ["in whole seconds", "line 3"]),
         ("retention = '15d'", ["from 1m to 14d", "line 3"]),
+        ("max_wait = '1s'", ["from 10s to 14d", "line 3"]),
         ("max_message_bytes = 1", ["from 1KiB to 1MiB", "line 3"]),
         (
             "content_based_deduplication = true",

@@ -101,6 +101,7 @@ pub(super) fn describe_stall(queue: &SampledQueue, numbers: &mut Numbers) {
     let view = &queue.view;
     if queue.outlook.state == OutlookState::Behind {
         numbers.behind_seconds = queue.outlook.number;
+        describe_holder(queue, numbers);
         return;
     }
     if queue.outlook.state == OutlookState::Snoozing {
@@ -113,10 +114,19 @@ pub(super) fn describe_stall(queue: &SampledQueue, numbers: &mut Numbers) {
     if view.job_backlog.running > 0 {
         numbers.job_state = Some(State::Running.name().to_owned());
     }
-    if let Some(oldest) = &view.oldest_job_worker {
-        numbers.worker.clone_from(&oldest.worker);
-        numbers.jobs = oldest.jobs.iter().map(ToString::to_string).collect();
-    }
+    describe_holder(queue, numbers);
+}
+
+/// Adds the worker and the jobs that keep due work waiting to `numbers`, if there are any.
+pub(super) fn describe_holder(queue: &SampledQueue, numbers: &mut Numbers) {
+    let Some(oldest) = &queue.view.oldest_job_worker else {
+        return;
+    };
+
+    numbers.worker.clone_from(&oldest.worker);
+    numbers.jobs = oldest.jobs.iter().map(ToString::to_string).collect();
+    numbers.group = oldest.group.as_deref().map(str::to_owned);
+    numbers.job_state = Some(State::Running.name().to_owned());
 }
 
 fn warning(code: FindingCode, queue: &SampledQueue, since: WallTime, numbers: Numbers) -> Finding {

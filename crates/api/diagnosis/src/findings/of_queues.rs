@@ -8,7 +8,9 @@ use queue_core::{Quotas, Tenants, Usage, WEBHOOK_QUEUE_PREFIX};
 use types::{QueueKey, TenantId, WallTime};
 
 use super::finding::{Finding, FindingLevel, FindingLimit, FindingSubject, Numbers, OnsetTimes, lines};
-use super::of_jobs::{describe_block, describe_stall, of_jobs, of_long_cancel, of_quarantine};
+use super::of_jobs::{
+    describe_block, describe_holder, describe_stall, of_jobs, of_long_cancel, of_quarantine,
+};
 use super::of_losses::{of_kept, of_losses};
 use crate::samples::{OutlookLevel, OutlookState, Sample, SampledQueue};
 
@@ -60,6 +62,12 @@ impl QueueFindings {
         }
         findings.extend(of_subscriptions);
         findings.extend(sample.troubled().filter_map(|queue| expiring(queue, sample.wall)));
+        findings.extend(
+            sample
+                .queues()
+                .iter()
+                .filter_map(|queue| long_wait(queue, sample)),
+        );
         findings.extend(of_kept(sample));
         seen.date(&mut findings);
 
@@ -222,8 +230,13 @@ fn outlook(queue: &SampledQueue, sample: &Sample) -> Option<Finding> {
         }
         OutlookState::Growing => {
             numbers.per_minute = outlook.number;
+            describe_holder(queue, &mut numbers);
             FindingCode::Growing
         }
+        // The backlog grew, and has not fallen for long enough to count as recovered.
+        OutlookState::Draining => FindingCode::Growing,
+        // `long_wait` reports a wait beyond the acceptable one.
+        OutlookState::Behind if queue.view.max_wait().is_some() => return None,
         OutlookState::Stalled | OutlookState::Snoozing | OutlookState::Behind => {
             describe_stall(queue, &mut numbers);
             FindingCode::Stalled
@@ -238,7 +251,6 @@ fn outlook(queue: &SampledQueue, sample: &Sample) -> Option<Finding> {
         | OutlookState::Attention
         | OutlookState::Limited
         | OutlookState::Quiet
-        | OutlookState::Draining
         | OutlookState::Idle
         | OutlookState::KeepsUp => {
             return None;
@@ -249,6 +261,30 @@ fn outlook(queue: &SampledQueue, sample: &Sample) -> Option<Finding> {
         (code, level),
         FindingSubject::from_queue(queue.view.key()),
         sample.to_wall_time(outlook.since),
+        numbers,
+    ))
+}
+
+/// Returns the finding for a wait beyond the queue's acceptable wait, whatever the outlook is.
+fn long_wait(queue: &SampledQueue, sample: &Sample) -> Option<Finding> {
+    let wait = queue.view.oldest_due?;
+    let max_wait = queue.view.max_wait()?;
+    if wait <= max_wait {
+        return None;
+    }
+
+    let mut numbers = Numbers {
+        visible: Some(queue.view.counters.visible),
+        behind_seconds: Some(wait.as_secs()),
+        max_wait_seconds: Some(max_wait.as_secs()),
+        ..Numbers::default()
+    };
+    describe_holder(queue, &mut numbers);
+
+    Some(Finding::new(
+        (FindingCode::WaitExceeded, FindingLevel::Warning),
+        FindingSubject::from_queue(queue.view.key()),
+        sample.to_wall_time(sample.at.minus(wait.saturating_sub(max_wait))),
         numbers,
     ))
 }

@@ -9,7 +9,7 @@ use types::Timestamp;
 
 use super::job_trouble::{FAILING_FOR, JobProblem, JobTrouble};
 use super::progress::{CONSUMER_TIMEOUT, Progress};
-use super::track::{MINUTE, Reading, Track};
+use super::track::{MINUTE, Mark, Reading, Track};
 
 /// Time for which a message may block its FIFO group or queue without any sign of activity from its consumer. The work
 /// may just be slow, so this is longer than [`CONSUMER_TIMEOUT`].
@@ -45,6 +45,7 @@ impl Outlook {
             track,
             progress,
             troubles,
+            was_draining: before.is_some_and(|before| before.state == OutlookState::Draining),
             now,
         };
 
@@ -59,7 +60,7 @@ impl Outlook {
             .or_else(|| inputs.undeleted())
             .or_else(|| inputs.poisoned())
             .or_else(|| inputs.stalled())
-            .or(backlog.filter(|backlog| backlog.state == OutlookState::Growing))
+            .or(backlog.filter(|backlog| backlog.state != OutlookState::Behind))
             .or_else(|| inputs.expiring())
             .or_else(|| inputs.jobs(JobProblem::Retrying, OutlookState::Retrying))
             .or_else(|| inputs.jobs(JobProblem::Unsupported, OutlookState::Unsupported))
@@ -70,8 +71,13 @@ impl Outlook {
             .unwrap_or_else(|| inputs.healthy());
 
         // An unchanged state keeps its start time. `Blocked` is an exception, because a different FIFO group may be
-        // blocked by now.
-        let continues = |before: &Self| before.state == found.state && found.state != OutlookState::Blocked;
+        // blocked by now. So is `Draining` once it is no longer a warning.
+        let is_good = |outlook: &Self| outlook.level == Some(OutlookLevel::Good);
+        let continues = |before: &Self| {
+            before.state == found.state
+                && found.state != OutlookState::Blocked
+                && is_good(before) == is_good(&found)
+        };
         let Some(before) = before.filter(continues) else {
             return found;
         };
@@ -123,6 +129,7 @@ struct OutlookInputs<'a> {
     track: &'a Track,
     progress: &'a Progress,
     troubles: &'a [JobTrouble],
+    was_draining: bool,
     now: Timestamp,
 }
 
@@ -164,6 +171,10 @@ impl OutlookInputs<'_> {
     }
 
     fn unread(&self) -> Option<Outlook> {
+        if self.reading.is_wait_accepted() {
+            return None;
+        }
+
         let received = self.reading.totals.last_received.unwrap_or_default();
         let (from, timeout) = if self.reading.is_unattended() {
             (self.track.unattended_from.max(received), CONSUMER_TIMEOUT)
@@ -202,6 +213,10 @@ impl OutlookInputs<'_> {
             }
             HeadState::Unsupported => false,
         };
+
+        if !is_failing && self.reading.is_wait_accepted() {
+            return None;
+        }
 
         let timeout = if is_failing { FAILING_FOR } else { BLOCKED_AFTER };
         let outlook = Outlook::plain(OutlookState::Blocked, Some(OutlookLevel::Warning), from);
@@ -266,8 +281,12 @@ impl OutlookInputs<'_> {
         ))
     }
 
-    /// Reports that nothing finishes, unless failing jobs explain that.
+    /// Reports that nothing finishes, unless failing jobs explain that, or the queue is judged by its acceptable wait.
     fn stalled(&self) -> Option<Outlook> {
+        if self.reading.max_wait.is_some() {
+            return None;
+        }
+
         let since = self.progress.stalled_since(self.reading, self.now)?;
 
         let streak = self.reading.totals.streak;
@@ -288,16 +307,32 @@ impl OutlookInputs<'_> {
         Some(outlook.with(self.reading.snoozed.max(1)))
     }
 
+    /// Judges the backlog by the queue's acceptable wait if there is one, and otherwise by the backlog's trend.
     fn backlog(&self) -> Option<Outlook> {
+        let warning = |state, since| Outlook::plain(state, Some(OutlookLevel::Warning), since);
+        let wait = self.reading.oldest_due;
+
+        if let Some(max_wait) = self.reading.max_wait {
+            let since = self.now.minus(wait.saturating_sub(max_wait));
+            return (wait > max_wait).then(|| warning(OutlookState::Behind, since).with(wait.as_secs()));
+        }
+
         let problem = self.progress.backlog_problem()?;
-        let (state, number) = match problem.per_minute {
-            Some(per_minute) => (OutlookState::Growing, per_minute),
-            None => (OutlookState::Behind, self.reading.oldest_due.as_secs()),
+        let Some(per_minute) = problem.per_minute else {
+            return Some(warning(OutlookState::Behind, problem.since).with(wait.as_secs()));
         };
-        Some(Outlook::plain(state, Some(OutlookLevel::Warning), problem.since).with(number))
+
+        // The warning lasts until a clear recovery, but the growth is shown only while it lasts.
+        Some(if let Some(seconds) = self.seconds_until_empty() {
+            warning(OutlookState::Draining, problem.since).with(seconds)
+        } else if self.track.has_shrunk(Mark::new(self.reading, self.now)) {
+            warning(OutlookState::Growing, problem.since)
+        } else {
+            warning(OutlookState::Growing, problem.since).with(per_minute)
+        })
     }
 
-    /// Estimates when a backlog that shrank in the last minute will be gone.
+    /// Reports a backlog that clearly falls, and needs more than another minute.
     fn draining(&self) -> Option<Outlook> {
         // The queue's delivery delay is part of every message's age, and does not mean that consumers are behind.
         let delay = Duration::from_secs(self.reading.delay_seconds.into());
@@ -305,15 +340,23 @@ impl OutlookInputs<'_> {
             return None;
         }
 
-        let visible = self.reading.stock.counters.visible;
-        let recent = self.track.mark(MINUTE, self.now)?;
-        let took = self.now.since(recent.at).as_secs();
-        let seconds = visible
-            .saturating_mul(took)
-            .checked_div(recent.visible.checked_sub(visible)?)?;
-
+        let seconds = self.seconds_until_empty()?;
         let outlook = Outlook::plain(OutlookState::Draining, Some(OutlookLevel::Good), self.now);
         (seconds > MINUTE.as_secs()).then_some(outlook.with(seconds))
+    }
+
+    /// Estimates when the backlog will be gone, if it falls by more than chance explains.
+    fn seconds_until_empty(&self) -> Option<u64> {
+        let now = Mark::new(self.reading, self.now);
+        let from = match self.track.fallen_from(now) {
+            Some(from) => from,
+            None if self.was_draining => self.track.still_falling_from(now)?,
+            None => return None,
+        };
+
+        let took = self.now.since(from.at).as_secs();
+        let fall = from.visible.checked_sub(now.visible)?;
+        now.visible.saturating_mul(took).checked_div(fall)
     }
 
     fn healthy(&self) -> Outlook {

@@ -1,14 +1,14 @@
 //! A test fixture: one queue in a real partition, with a clock that the test advances and a sample every 10 seconds.
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use job_core::{Extras, Failure, FailureClass, JobId, NewJob, Spec, SubmissionSource, Word};
 use queue_core::{
     AttributeChange, Command, Context, Deduplication, Delivery, EnqueueEntry, JobCall, JobChange, JobLimits,
-    Outcome, Partition, WorkerReport,
+    MessageState, Outcome, Page, Partition, PeekOptions, WorkerReport,
 };
-use types::{LogIndex, MessageId, QueueId, QueueKey, Timestamp, WallTime};
+use types::{LogIndex, MessageId, QueueId, QueueKey, Sequence, Timestamp, WallTime, max_wait};
 
 use super::sample::{BrokerReading, Rhythms, Sample, SampledQueue};
 
@@ -101,6 +101,49 @@ impl SimulatedQueue {
         });
     }
 
+    pub(crate) fn set_max_wait(&mut self, seconds: u32) {
+        self.apply(&Command::TagQueue {
+            queue: self.id,
+            tags: vec![(max_wait::TAG.into(), seconds.to_string().into())],
+        });
+    }
+
+    /// Returns the longest wait of any visible job, by inspecting all of them.
+    pub(crate) fn longest_wait(&self) -> Duration {
+        let all = PeekOptions {
+            state: Some(MessageState::Visible),
+            page: Page::After(Sequence(0)),
+            max: usize::MAX,
+        };
+        let visible = self.partition.messages(self.id, all, usize::MAX).unwrap();
+        visible.iter().map(|job| job.age).max().unwrap_or_default()
+    }
+
+    /// Sends one plain message, which is hidden for `seconds`.
+    pub(crate) fn send_delayed(&mut self, seconds: u32) {
+        let mut entry = self.entry(None);
+        entry.delay_seconds = Some(seconds);
+        self.push(entry);
+    }
+
+    /// Sends one plain message to a group.
+    pub(crate) fn send_to(&mut self, group: &str) {
+        let mut entry = self.entry(None);
+        entry.group = Some(group.into());
+        self.push(entry);
+    }
+
+    /// Submits one job to a group, and returns the job's id.
+    pub(crate) fn submit_to(&mut self, group: &str) -> String {
+        let job = self.new_job("work", None);
+        let id = job.spec.id.to_string();
+
+        let mut entry = self.entry(Some(job));
+        entry.group = Some(group.into());
+        self.push(entry);
+        id
+    }
+
     /// Sends plain messages.
     pub(crate) fn send(&mut self, messages: usize) {
         for _ in 0..messages {
@@ -137,7 +180,11 @@ impl SimulatedQueue {
     }
 
     fn enqueue(&mut self, job: Option<NewJob>) {
-        let entry = EnqueueEntry {
+        self.push(self.entry(job));
+    }
+
+    fn entry(&self, job: Option<NewJob>) -> EnqueueEntry {
+        EnqueueEntry {
             message_id: MessageId::default(),
             content: (*b"payload").into(),
             size_bytes: 7,
@@ -147,8 +194,10 @@ impl SimulatedQueue {
                 .is_fifo
                 .then(|| Deduplication::Id(self.entries.to_string().into())),
             job: job.map(Box::new),
-        };
+        }
+    }
 
+    fn push(&mut self, entry: EnqueueEntry) {
         self.apply(&Command::Enqueue {
             queue: self.id,
             entries: vec![entry],

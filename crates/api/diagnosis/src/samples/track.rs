@@ -15,6 +15,8 @@ use super::course::{Flow, Stock};
 const NEW_DEAD_LETTER_WINDOW: Duration = Duration::from_secs(600);
 /// Window over which the growth of a backlog is measured.
 pub(super) const TREND_WINDOW: Duration = Duration::from_secs(300);
+/// Number of consecutive minutes in which a backlog must fall, because one minute's fall may be the gap between bursts.
+const FALLING_MINUTES: usize = 4;
 pub(super) const MINUTE: Duration = Duration::from_secs(60);
 /// Minimum interval between checkpoints, the samples that start a window for measuring rates. Rates are measured since
 /// the second-to-last checkpoint.
@@ -37,6 +39,8 @@ pub(super) struct Reading {
     pub(super) delay_seconds: u32,
     /// Time for which the oldest due message has been due. The oldest message overall may be a sleeping job.
     pub(super) oldest_due: Duration,
+    /// The acceptable wait that the queue's owner has set.
+    pub(super) max_wait: Option<Duration>,
     /// The age of the message that expires first; `None` if no message can expire.
     pub(super) oldest_expiring: Option<Duration>,
     /// The receive count of the message that expires first; 0 if that message is a job.
@@ -104,6 +108,7 @@ impl Reading {
             visibility_timeout_seconds: attributes.visibility_timeout_seconds,
             delay_seconds: attributes.delay_seconds,
             oldest_due: view.oldest_due.unwrap_or_default(),
+            max_wait: view.max_wait(),
             oldest_expiring: if view.is_expiry_deferred || view.is_spare {
                 None
             } else {
@@ -134,6 +139,11 @@ impl Reading {
         let quarter = Duration::from_secs(self.retention_seconds.into()) / 4;
         let quarters = if self.is_dead_letter_queue { 2 } else { 3 };
         self.oldest_expiring >= Some(quarter * quarters)
+    }
+
+    /// Returns whether the queue has an acceptable wait, and no due message has exceeded it.
+    pub(super) fn is_wait_accepted(&self) -> bool {
+        self.max_wait.is_some_and(|max_wait| self.oldest_due <= max_wait)
     }
 
     /// Returns whether messages could be received, and there is no sign of a consumer.
@@ -230,6 +240,13 @@ impl Mark {
     pub(super) const fn finished_since(self, earlier: Self) -> u64 {
         self.finished.saturating_sub(earlier.finished)
     }
+}
+
+/// Returns the standard deviation of the backlog's change, if messages arrive and finish at random.
+pub(super) fn noise(from: Mark, now: Mark) -> u64 {
+    let finished = now.finished_since(from);
+    let arrived = (finished + now.visible).saturating_sub(from.visible);
+    (arrived + finished).isqrt().max(1)
 }
 
 /// The state of a queue that is carried from one sample to the next.
@@ -430,6 +447,42 @@ impl Track {
         let has_fallen = reading.stock.counters.visible < self.mark(MINUTE, now)?.visible;
         let from = *self.mark(TREND_WINDOW, now)?;
         (rises >= needed && !has_fallen).then_some(from)
+    }
+
+    /// Returns whether the backlog is smaller than a minute ago, or than [`TREND_WINDOW`] ago.
+    pub(super) fn has_shrunk(&self, now: Mark) -> bool {
+        let mut earlier = [MINUTE, TREND_WINDOW]
+            .into_iter()
+            .filter_map(|age| self.mark(age, now.at));
+        earlier.any(|mark| now.visible < mark.visible)
+    }
+
+    /// Returns the backlog at the start of a fall that chance does not explain. The backlog must have fallen in each of
+    /// the last [`FALLING_MINUTES`] (or in all, if fewer are recorded), and by three times its noise in total.
+    pub(super) fn fallen_from(&self, now: Mark) -> Option<Mark> {
+        let minutes = self.marks.windows(2);
+        let needed = minutes.len().clamp(1, FALLING_MINUTES);
+        let falls = minutes
+            .rev()
+            .take_while(|pair| pair[1].visible < pair[0].visible)
+            .count();
+        if falls < needed || now.visible >= self.mark(MINUTE, now.at)?.visible {
+            return None;
+        }
+
+        let from = *self.marks.iter().rev().nth(falls)?;
+        (from.visible >= now.visible + 3 * noise(from, now)).then_some(from)
+    }
+
+    /// Returns the oldest recorded backlog, if a fall that was clear earlier goes on. This needs less evidence than
+    /// [`Self::fallen_from`], so that one slow minute does not change the outlook.
+    pub(super) fn still_falling_from(&self, now: Mark) -> Option<Mark> {
+        let from = *self.marks.first()?;
+        let recent = *self.mark(MINUTE, now.at)?;
+
+        let has_turned = now.visible >= recent.visible + 2 * noise(recent, now);
+        let has_stopped = now.finished_since(recent) == 0;
+        (now.visible < from.visible && !has_turned && !has_stopped).then_some(from)
     }
 
     /// Returns whether the queue's concurrency or rate limit has restricted throughput in the last minute.

@@ -120,7 +120,7 @@ impl Action for CreateQueue {
             ignore_statement_ids(&mut changes, present);
             ignore_differences(context, &key, &mut changes, present);
         }
-        let has_other_tags = present.is_some_and(|present| !tags.is_empty() && present.tags != tags);
+        let has_other_tags = present.is_some_and(|present| tags::conflict(&present.tags, &tags));
 
         context.broker.create_queue(key.clone(), changes, tags).await?;
         if let Some(claim) = claim {

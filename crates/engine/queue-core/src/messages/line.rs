@@ -97,13 +97,24 @@ impl Line {
         }
     }
 
-    fn first(&mut self, owner: LineOwner, slab: &mut Slab, queue: QueueId) -> Option<OldestList> {
+    /// Returns the oldest available message that was never delayed or received, without removing it.
+    pub(crate) fn peek_fresh(&mut self, slab: &Slab, queue: QueueId) -> Option<Slot> {
+        self.drop_stale_fresh(slab, queue);
+        self.fresh.front().map(|entry| entry.slot)
+    }
+
+    #[inline]
+    fn drop_stale_fresh(&mut self, slab: &Slab, queue: QueueId) {
         while let Some(Entry { sequence, slot }) = self.fresh.front().copied() {
             if is_available(slab.find(queue, sequence, slot)) {
                 break;
             }
             self.fresh.pop_front();
         }
+    }
+
+    fn first(&mut self, owner: LineOwner, slab: &mut Slab, queue: QueueId) -> Option<OldestList> {
+        self.drop_stale_fresh(slab, queue);
 
         while let Some(Reverse((sequence, slot))) = self.returned.peek().copied() {
             let header = slab.find(queue, sequence, slot);

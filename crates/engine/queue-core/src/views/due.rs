@@ -3,37 +3,66 @@
 //! A message is due while it is visible, even during a pause or under a limit. In a FIFO queue, a message is not due
 //! while the first job of its group is waiting, because no consumer could receive the message.
 
-use types::{QueueId, Slot, Timestamp, limits};
+use types::{QueueId, Sequence, Slot, Timestamp, limits};
 
-use crate::Partition;
 use crate::messages::header::{Delivery, RetentionState};
 use crate::messages::slab::{LineOwner, NO_SLOT};
 use crate::queues::limits::waits_in_flight;
 use crate::queues::order::Order;
+use crate::{Page, Partition};
+
+/// Number of a FIFO queue's oldest messages that are searched for a due message.
+const OLDEST_MAX: usize = 128;
 
 impl Partition {
-    /// Returns the time at which the oldest due message became due. Only two messages are inspected: the next to expire
-    /// and, because that message may be hidden, the next to be received.
-    pub(super) fn oldest_due_from(&mut self, id: QueueId) -> Option<Timestamp> {
+    /// Returns the time at which the oldest due message became due, and the message's slot. Only three messages are
+    /// compared: the next to expire, the next to be received, and the first of those that these two can hide.
+    pub(super) fn oldest_due(&mut self, id: QueueId) -> Option<(Timestamp, Slot)> {
         let queue = self.queues.get_mut(&id)?;
         let expiring = queue.oldest(&self.slab).map(|(_, slot)| slot);
         let slots = match &mut queue.order {
-            Order::Standard(standard) => [expiring, standard.line.peek(LineOwner::Queue, &mut self.slab, id)],
+            Order::Standard(standard) => [
+                expiring,
+                standard.line.peek(LineOwner::Queue, &mut self.slab, id),
+                // The other two messages may have just ended a delay.
+                standard.line.peek_fresh(&self.slab, id),
+            ],
             Order::Fifo(fifo) => {
                 let next = fifo
                     .ready
                     .values()
                     .next()
                     .and_then(|group| self.groups.head(*group));
-                [expiring.and_then(|slot| self.first_due_in_group(slot)), next]
+                [
+                    expiring.and_then(|slot| self.first_due_in_group(slot)),
+                    next,
+                    self.first_due_in_any_group(id),
+                ]
             }
         };
 
         slots
             .into_iter()
             .flatten()
-            .filter_map(|slot| self.due_from(slot))
+            .filter_map(|slot| Some((self.due_from(slot)?, slot)))
             .min()
+    }
+
+    /// Returns the first due message among a FIFO queue's oldest. That message may wait behind a message in flight, in
+    /// a group that is neither the next to expire nor the next to be served.
+    fn first_due_in_any_group(&self, id: QueueId) -> Option<Slot> {
+        let queue = self.queue(id)?;
+        if queue.counters.visible == 0 || queue.counters.in_flight == 0 {
+            return None;
+        }
+
+        let oldest = queue.entries(Page::After(Sequence(0)), OLDEST_MAX)?;
+        oldest.into_iter().find_map(|(sequence, slot)| {
+            if self.slab.find(id, sequence, slot)?.delivery != Delivery::Available {
+                return None;
+            }
+            self.first_due_in_group(slot)
+        })
     }
 
     /// Returns the first message of a FIFO group, starting at `slot`, that is not in flight. Returns `None` if the

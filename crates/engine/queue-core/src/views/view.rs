@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cow::CowVec;
 use job_core::{Causes, Counts, Home, State};
-use types::{LeaseToken, MessageId, QueueId, QueueKey, Sequence, Slot, Timestamp, WallTime};
+use types::{LeaseToken, MessageId, QueueId, QueueKey, Sequence, Slot, Timestamp, WallTime, max_wait};
 
 use super::blocked_group::BlockedGroup;
 use super::job_backlog::{Hold, JobBacklog};
@@ -68,7 +68,7 @@ pub struct QueueView {
     pub oldest_cancel: Option<Box<job_core::OldestCancel>>,
     /// The message group that is most severely blocked by its first message.
     pub blocked_group: Option<Box<BlockedGroup>>,
-    /// The worker that holds the oldest running job, if messages wait and none has been delivered for minutes.
+    /// The worker whose long jobs keep due messages waiting, in one group or in the whole queue.
     pub oldest_job_worker: Option<Box<OldestJobWorker>>,
     /// The unfinished jobs, by the reason that they wait.
     pub job_backlog: JobBacklog,
@@ -121,6 +121,11 @@ impl QueueView {
     /// Returns the tags in the order of their keys.
     pub fn tags(&self) -> impl Iterator<Item = (&str, &str)> {
         self.settings.tags.public()
+    }
+
+    /// Returns the acceptable wait that the queue's owner has set, if any.
+    pub fn max_wait(&self) -> Option<Duration> {
+        max_wait::from_tags(self.tags()).map(|seconds| Duration::from_secs(seconds.into()))
     }
 
     /// Returns the pauses that a restore has placed on the queue and its schedules.
@@ -247,8 +252,8 @@ impl Partition {
         let job_backlog = self.job_backlog(queue, hold, now);
         let held = self.recent_hold(id);
         let blocked_group = self.blocked_group(id).map(Box::new);
-        let oldest_job_worker = self.oldest_job_worker(id, now).map(Box::new);
-        let due_from = self.oldest_due_from(id);
+        let due = self.oldest_due(id);
+        let oldest_job_worker = self.oldest_job_worker(id, due, now).map(Box::new);
 
         let Self {
             queues,
@@ -298,7 +303,7 @@ impl Partition {
             running: queue.running(),
             oldest: oldest.map(|age_from| clock.since(age_from)),
             oldest_from: oldest,
-            oldest_due: due_from.map(|from| clock.since(from)),
+            oldest_due: due.map(|(from, _)| clock.since(from)),
             oldest_expiring: expiring.map(|age_from| clock.since(age_from)),
             oldest_receive_count,
             blocked_submissions: jobs.blocked_submissions(home),

@@ -2,6 +2,7 @@
 
 mod description;
 mod list;
+mod max_wait;
 pub(crate) mod outlook;
 pub(crate) mod protection;
 pub mod queue;

@@ -25,6 +25,7 @@ use crate::invocation::dry_run::is_dry_run;
 use crate::invocation::failure::{Failure, Kind};
 use crate::invocation::queue_arg::{QueueArg, queue_name};
 use crate::queues::list::{health, list};
+use crate::queues::max_wait::{self, MaxWait};
 use crate::queues::schedules::QueueSchedules;
 use crate::queues::subscribers::WEBHOOK_QUEUE_PREFIX;
 use crate::queues::{description, outlook, protection};
@@ -71,6 +72,7 @@ Examples:
     #[command(after_help = "\
 Examples:
   holdfast queue set orders --retention 14d --wait 20s
+  holdfast queue set orders --max-wait 5m
   holdfast queue set orders --protect")]
     Set {
         /// Queue name, URL or ARN.
@@ -154,6 +156,9 @@ struct Settings {
     /// Message retention period, 60s to 14d.
     #[arg(long, value_parser = seconds, value_name = "TIME")]
     retention: Option<u64>,
+    /// Acceptable wait of a due message, 10s to 14d, or `none`. A longer wait is a warning; slow progress below it is not.
+    #[arg(long, value_parser = MaxWait::parse, value_name = "TIME")]
+    max_wait: Option<MaxWait>,
     /// Dead-letter queue for messages that exceed --max-receives; created if missing.
     #[arg(long, requires = "max_receives", value_name = "QUEUE")]
     dlq: Option<String>,
@@ -305,6 +310,10 @@ fn create(session: &mut Session, given: &str, settings: &Settings, as_json: bool
     }
 
     let url = session.create_queue(given, attributes)?;
+    if let Some(wait) = settings.max_wait {
+        wait.store(session, &url)?;
+    }
+
     let made = missing
         .map(|dlq| settings.with_new_dlq(session, &url, dlq))
         .transpose()?;
@@ -348,7 +357,7 @@ fn set(
         attributes.insert(POLICY.to_owned(), policy.into());
     }
 
-    if attributes.is_empty() && settings.dlq.is_none() {
+    if attributes.is_empty() && settings.dlq.is_none() && settings.max_wait.is_none() {
         let what = format!("nothing to change for queue {name}");
         let hint = "add a setting, such as --visibility 2m: holdfast queue set --help";
         return Err(Failure::new(Kind::Usage, what, "no setting was given", hint));
@@ -373,6 +382,9 @@ fn set(
         let input = json!({ "QueueUrl": url, "Attributes": attributes });
         session.call(&what, Action::SetQueueAttributes, &input)?;
     }
+    if let Some(wait) = settings.max_wait {
+        wait.store(session, &url)?;
+    }
 
     if protect == Some(true) && !is_dry_run() {
         check_protection(session, &url)?;
@@ -382,8 +394,12 @@ fn set(
         .map(|dlq| settings.with_new_dlq(session, &url, dlq))
         .transpose()?;
 
-    let document = json!({ "schema": "holdfast.queue.set/v1", "name": name, "attributes": attributes });
-    let count = attributes.len() + usize::from(made.is_some());
+    let mut document = json!({ "schema": "holdfast.queue.set/v1", "name": name, "attributes": attributes });
+    if let Some(wait) = settings.max_wait {
+        document["max_wait_seconds"] = json!(wait.as_seconds());
+    }
+
+    let count = attributes.len() + usize::from(made.is_some()) + usize::from(settings.max_wait.is_some());
     let text = format!("changed {} of {name}\n", counted(count, "setting"));
     Ok(with_new_queue(as_json, document, text, made))
 }
@@ -540,6 +556,11 @@ fn show(session: &mut Session, name: &str, as_json: bool) -> Result<String, Fail
     if withheld > 0 {
         document["withheld"] = withheld.into();
         state += &format!("waiting behind a replay: {}\n", counted(withheld, "message"));
+    }
+
+    if let Some(wait) = max_wait::fetch(session, &url) {
+        document["max_wait_seconds"] = wait.into();
+        state += &format!("acceptable wait: {}\n", exact(wait.into()));
     }
 
     // Add the health fields, which SQS has no attributes for, if the admin API is accessible.

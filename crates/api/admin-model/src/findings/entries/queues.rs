@@ -12,6 +12,19 @@ use crate::findings::remedy::{command, list_jobs, on_queue, on_topic, option, pl
 const DROPPED_QUEUE: &str = "holdfast.dropped";
 
 declare_findings! {
+    /// The oldest due message has waited longer than the queue's [acceptable wait](#acceptable-wait).
+    WaitExceeded: "wait_exceeded", rank 545, runbook "wait-exceeded" {
+        sentence: |numbers| format!(
+            "the oldest message has waited {}, over the acceptable {}; {} waiting{}",
+            duration(numbers.behind_seconds?),
+            duration(numbers.max_wait_seconds?),
+            amount(numbers.visible, "message")?,
+            holder(numbers)
+        ),
+        remedy: list_jobs_or_show_queue,
+        alert: "HoldfastWaitExceeded",
+    }
+
     /// Messages have been visible for 5 minutes, while none was received or in flight, no long poll waited,
     /// and no limit or FIFO order held them back. With messages in flight, it takes 15 minutes without a
     /// receive, a delete or a renewed lease. A [periodic consumer](#progress) has more time. Critical once
@@ -38,12 +51,8 @@ declare_findings! {
 
     /// The backlog [clearly grows](#progress).
     Growing: "growing", rank 580, runbook "age-rising" {
-        sentence: |numbers| format!(
-            "backlog growing by {}/min, {} waiting",
-            grouped(numbers.per_minute?),
-            amount(numbers.visible, "message")?
-        ),
-        remedy: |finding| on_queue("queue show", finding),
+        sentence: |numbers| growing(numbers)?,
+        remedy: list_jobs_or_show_queue,
         alert: "HoldfastAgeRising",
     }
 
@@ -123,13 +132,32 @@ declare_findings! {
     }
 }
 
+fn growing(numbers: &Numbers) -> Option<Sentence> {
+    let waiting = format!(
+        "{} waiting{}",
+        amount(numbers.visible, "message")?,
+        holder(numbers)
+    );
+
+    Some(match numbers.per_minute.map(grouped) {
+        Some(rate) => format!("backlog growing by {rate}/min, {waiting}").into(),
+        None => variant("falling", format!("backlog has begun to fall, {waiting}")),
+    })
+}
+
 fn stalled(finding: &Finding) -> Option<Sentence> {
     let numbers = &finding.numbers;
     let age = duration(finding.age_seconds);
     let waiting = amount(numbers.visible, "message")?;
+    let holder = holder(numbers);
 
     if let Some(lag) = numbers.behind_seconds.map(duration) {
-        let text = format!("{lag} behind, {waiting} waiting; add consumers");
+        let advice = if holder.is_empty() {
+            "; add consumers"
+        } else {
+            holder.as_str()
+        };
+        let text = format!("{lag} behind, {waiting} waiting{advice}");
         return Some(variant("behind", text));
     }
     if let Some(jobs) = amount(numbers.count, "job") {
@@ -138,13 +166,22 @@ fn stalled(finding: &Finding) -> Option<Sentence> {
         return Some(variant("snoozing", text));
     }
 
-    let holder = match (&numbers.worker, numbers.jobs.join(", ")) {
-        _ if numbers.jobs.is_empty() => String::new(),
-        (Some(worker), jobs) => format!("; worker {worker} holds {jobs}"),
-        (None, jobs) => format!("; a worker holds {jobs}"),
-    };
     let problem = format!("nothing has finished for {age}, {waiting} waiting{holder}");
     Some((problem + "; if handlers hang, give them a timeout").into())
+}
+
+/// Names the worker and the jobs that keep other work waiting, if they are known.
+fn holder(numbers: &Numbers) -> String {
+    if numbers.jobs.is_empty() {
+        return String::new();
+    }
+
+    let jobs = numbers.jobs.join(", ");
+    let group = clause(", which blocks group ", numbers.group.as_ref());
+    match &numbers.worker {
+        Some(worker) => format!("; worker {worker} holds {jobs}{group}"),
+        None => format!("; a worker holds {jobs}{group}"),
+    }
 }
 
 fn expiry(numbers: &Numbers) -> String {

@@ -379,3 +379,133 @@ fn a_backlog_that_has_stopped_growing_is_reported_as_behind() {
         check(&queue, OutlookState::Behind, &json!({ "code": "stalled" }));
     }
 }
+
+#[test]
+fn a_batch_that_drains_is_reported_while_it_exceeds_the_acceptable_wait() {
+    let mut queue = Queue::new("mail");
+    queue.set_max_wait(5 * MINUTE);
+    queue.submit("digest", 300);
+    let mut traffic = |queue: &mut Queue| queue.work(5, |_| Succeed);
+
+    run_well(&mut queue, 5 * MINUTE, &mut traffic);
+    queue.run(10, &mut traffic);
+    let expected = json!({
+        "code": "wait_exceeded", "level": "warning", "alert": "HoldfastWaitExceeded",
+        "behind_seconds": 310, "max_wait_seconds": 300,
+    });
+    check(&queue, OutlookState::Behind, &expected);
+
+    queue.restart();
+    check(&queue, OutlookState::Behind, &expected);
+
+    queue.run(5 * MINUTE, &mut traffic);
+    run_well(&mut queue, MINUTE, &mut traffic);
+}
+
+#[test]
+fn an_hourly_batch_within_the_acceptable_wait_is_silent() {
+    let mut queue = Queue::new("reports");
+    queue.set_max_wait(60 * MINUTE);
+    for _ in 0..2 {
+        run_well(&mut queue, 10 * MINUTE, |queue| {
+            queue.submit("report", 8);
+            queue.work(2, |_| Succeed);
+        });
+        run_well(&mut queue, 50 * MINUTE, |queue| queue.work(2, |_| Succeed));
+    }
+}
+
+#[test]
+fn absent_consumers_are_reported_only_beyond_the_acceptable_wait() {
+    let mut queue = Queue::new("orders");
+    queue.set_max_wait(30 * MINUTE);
+    queue.send(1);
+    run_well(&mut queue, 30 * MINUTE, |_| {});
+
+    queue.run(10, |_| {});
+    let found = findings(&queue);
+    let codes: Vec<_> = found.iter().map(|finding| finding["code"].as_str()).collect();
+    assert_eq!(codes, [Some("unread"), Some("wait_exceeded")]);
+}
+
+#[test]
+fn jobs_may_snooze_for_the_acceptable_wait_but_not_for_ever() {
+    let mut queue = Queue::new("exports");
+    queue.set_max_wait(120 * MINUTE);
+    queue.submit("poll", 3);
+    let mut traffic = |queue: &mut Queue| queue.work(10, |_| Snooze(60));
+
+    run_well(&mut queue, 119 * MINUTE, &mut traffic);
+    queue.run(2 * MINUTE + 20, &mut traffic);
+    check(&queue, OutlookState::Snoozing, &json!({ "code": "stalled" }));
+}
+
+#[test]
+fn failing_jobs_are_reported_within_the_acceptable_wait() {
+    let mut queue = Queue::new("jobs");
+    queue.set_max_wait(60 * MINUTE);
+    queue.run(3 * MINUTE, two_kinds(|| Fail("ConnectionError")));
+    check(&queue, OutlookState::Retrying, &json!({ "code": "retrying" }));
+}
+
+#[test]
+fn an_older_message_that_is_delayed_or_in_flight_hides_no_wait() {
+    let wait = |queue: &Queue| queue.sampled().view.oldest_due.map(|wait| wait.as_secs());
+
+    let mut standard = Queue::new("orders");
+    standard.send_delayed(60);
+    standard.send(1);
+    standard.run(90, |_| {});
+    assert_eq!(wait(&standard), Some(90));
+
+    let mut fifo = Queue::new("orders.fifo");
+    for group in ["a", "b", "b"] {
+        fifo.send_to(group);
+    }
+    assert!(fifo.receive().is_some());
+    assert!(fifo.receive().is_some());
+    fifo.run(20, |_| {});
+    assert_eq!(wait(&fifo), Some(20));
+}
+
+#[test]
+fn a_hung_job_that_blocks_its_group_is_named_with_its_worker() {
+    for (max_wait, minutes) in [(None, 45), (Some(2 * MINUTE), 3)] {
+        let mut queue = Queue::new("jobs");
+        queue.limit(JobLimits {
+            concurrency_per_group: Some(1),
+            ..JobLimits::default()
+        });
+        if let Some(seconds) = max_wait {
+            queue.set_max_wait(seconds);
+        }
+
+        let id = queue.submit_to("acme");
+        let hung = queue.claim(1).remove(0);
+        queue.run(minutes * MINUTE, |queue| {
+            queue.report(&hung, Heartbeat);
+            queue.submit_to("acme");
+            queue.submit_to("other");
+            succeed(queue);
+        });
+
+        let found = findings(&queue);
+        let message = found[0]["message"].as_str().unwrap();
+        let cause = format!("worker worker holds {id}, which blocks group acme");
+        assert!(message.ends_with(&cause), "{message}");
+    }
+}
+
+#[test]
+fn a_backlog_that_falls_has_no_rate_of_growth() {
+    let mut queue = Queue::new("reports");
+    queue.run(10 * MINUTE, |queue| {
+        queue.submit("report", 8);
+        queue.work(2, |_| Succeed);
+    });
+    check(&queue, OutlookState::Growing, &json!({ "variant": null }));
+
+    queue.run(5 * MINUTE, |queue| queue.work(2, |_| Succeed));
+    let expected = json!({ "code": "growing", "variant": "falling", "per_minute": null });
+    check(&queue, OutlookState::Draining, &expected);
+}

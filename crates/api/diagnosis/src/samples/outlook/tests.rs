@@ -214,12 +214,13 @@ fn a_backlog_grows_for_five_minutes_and_then_drains() {
         queue.send(100).consume(28).after(60),
         (Growing, Some(Warning), Some(72))
     );
-    for _ in 0..9 {
-        assert_eq!(
-            queue.consume(32).after(60).0,
-            Growing,
-            "a short fall is no recovery"
-        );
+    for _ in 0..3 {
+        assert_eq!(queue.consume(32).after(60), (Growing, Some(Warning), None));
+    }
+    for _ in 0..6 {
+        let (state, level, _) = queue.consume(32).after(60);
+        assert_eq!(state, Draining);
+        assert_eq!(level, Some(Warning), "a short fall is no recovery");
     }
     assert_eq!(queue.consume(32).after(60), (Draining, Some(Good), Some(210)));
     assert_eq!(
@@ -227,6 +228,15 @@ fn a_backlog_grows_for_five_minutes_and_then_drains() {
         KeepsUp,
         "it takes less than a minute"
     );
+}
+
+#[test]
+fn a_backlog_stops_draining_when_its_consumers_stop() {
+    let mut queue = Queue::new();
+    queue.send(1_000).after(10);
+    assert_eq!(queue.consume(50).after(60).0, Draining);
+    assert_eq!(queue.send(2).consume(1).after(60).0, Draining, "one slow minute");
+    assert_eq!(queue.after(60).0, KeepsUp);
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use types::Timestamp;
 
-use crate::samples::track::{MINUTE, Mark, TREND_WINDOW};
+use crate::samples::track::{MINUTE, Mark, TREND_WINDOW, noise};
 
 /// Wait of the oldest due message from which a backlog is followed.
 pub(super) const LAG_MIN: Duration = MINUTE;
@@ -227,13 +227,6 @@ fn has_fallen(from: Mark, now: Mark, divisor: u64) -> bool {
     let fall = from.visible.saturating_sub(now.visible);
     let finished = now.finished_since(from);
     fall > 0 && (fall >= finished / divisor || fall >= (finished / 10).max(4 * noise(from, now)))
-}
-
-/// Returns the standard deviation of the backlog's change, if messages arrive and finish at random.
-fn noise(from: Mark, now: Mark) -> u64 {
-    let finished = now.finished_since(from);
-    let arrived = (finished + now.visible).saturating_sub(from.visible);
-    (arrived + finished).isqrt().max(1)
 }
 
 fn growth_per_minute(from: Mark, now: Mark) -> u64 {

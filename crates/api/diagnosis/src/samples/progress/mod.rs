@@ -212,7 +212,9 @@ impl Progress {
         let (from, snoozes_before) = self.snoozing_from?;
         let snoozes = reading.totals.snoozes.saturating_sub(snoozes_before);
 
-        let timeout = LONG_WORK_TIMEOUT.max(self.snoozings.usual(self.worked) / 2 * 3);
+        let timeout = LONG_WORK_TIMEOUT
+            .max(self.snoozings.usual(self.worked) / 2 * 3)
+            .max(reading.max_wait.unwrap_or_default());
         (now.since(from) >= timeout && snoozes >= SNOOZES_MIN * reading.snoozed.max(1)).then_some(from)
     }
 

@@ -175,7 +175,17 @@ struct Traffic<'a> {
     is_consumer_running: bool,
 }
 
-impl Traffic<'_> {
+impl<'a> Traffic<'a> {
+    fn new(situation: &'a Situation, random: Random) -> Self {
+        Self {
+            situation,
+            random,
+            slots: vec![None; situation.slots],
+            allowance: 0.0,
+            is_consumer_running: false,
+        }
+    }
+
     fn step(&mut self, queue: &mut SimulatedQueue, now: u32) {
         let situation = self.situation;
         let outage = situation.outage.filter(|_| now >= situation.outage_at);
@@ -283,13 +293,7 @@ fn play(seed: u64, prints: bool, faults: &mut Faults) {
     let situation = Situation::draw(seed, &mut random);
     let mut queue = SimulatedQueue::new("jobs");
     queue.limit(limits(&situation));
-    let mut traffic = Traffic {
-        situation: &situation,
-        random,
-        slots: vec![None; situation.slots],
-        allowance: 0.0,
-        is_consumer_running: false,
-    };
+    let mut traffic = Traffic::new(&situation, random);
 
     let mut began = None;
     let mut outlooks: Vec<(u32, OutlookState)> = Vec::new();
@@ -390,4 +394,88 @@ fn generated_outages_are_reported_steadily_and_healthy_queues_stay_silent() {
     assert!(faults.false_alarms.len() <= allowed, "{faults:?}");
     assert!(faults.missed.len() <= allowed, "{faults:?}");
     assert!(faults.unsteady.is_empty(), "{faults:?}");
+}
+
+/// Plays a situation with an acceptable wait, and compares the outlook with the waits of all jobs once a minute.
+/// Returns whether the acceptable wait was ever exceeded.
+fn play_with_max_wait(seed: u64) -> bool {
+    let mut random = Random(seed);
+    let situation = Situation::draw(seed, &mut random);
+    let max_wait = random.scaled(60.0, 3_600.0) as u32;
+
+    let mut queue = SimulatedQueue::new("jobs");
+    queue.limit(limits(&situation));
+    queue.set_max_wait(max_wait);
+    let mut traffic = Traffic::new(&situation, random);
+
+    let mut was_exceeded = false;
+    for now in (0..situation.outage_at + HOUR).step_by(STEP as usize) {
+        if situation.restart_at == Some(now) {
+            queue.restart();
+        }
+        queue.run(STEP, |queue| traffic.step(queue, now));
+        if !now.is_multiple_of(MINUTE) {
+            continue;
+        }
+
+        let outlook = queue.sampled().outlook;
+        let is_warning = outlook.level >= Some(OutlookLevel::Warning);
+        let is_fault = [
+            OutlookState::Retrying,
+            OutlookState::Quarantine,
+            OutlookState::Snoozing,
+            OutlookState::CrashLoop,
+            OutlookState::Undeleted,
+        ]
+        .contains(&outlook.state);
+        let is_broken = situation.outage.is_some() && now >= situation.outage_at;
+
+        let wait = queue.longest_wait();
+        if wait.as_secs() > u64::from(max_wait) {
+            was_exceeded = true;
+            assert_eq!(
+                queue.sampled().view.oldest_due,
+                Some(wait),
+                "seed {seed} at {now} s"
+            );
+            assert!(is_warning, "seed {seed} at {now} s: {outlook:?}");
+        } else {
+            assert!(
+                !is_warning || (is_fault && is_broken),
+                "seed {seed} at {now} s: {outlook:?}"
+            );
+        }
+    }
+    was_exceeded
+}
+
+#[test]
+fn with_an_acceptable_wait_every_longer_wait_is_reported_and_no_shorter_one() {
+    let seeds = SEEDS / 2;
+    let exceeded = (0..seeds).filter(|seed| play_with_max_wait(*seed)).count() as u64;
+    assert!((1..seeds).contains(&exceeded), "{exceeded} of {seeds}");
+}
+
+#[test]
+fn uneven_traffic_that_consumers_follow_is_not_draining() {
+    for seed in 0..8 {
+        let mut random = Random(seed);
+        let mut queue = SimulatedQueue::new("jobs");
+        queue.submit("work", 200);
+
+        let mut changes = 0;
+        let mut was_draining = false;
+        for step in 0..30 * MINUTE / STEP {
+            let mean = 10.0 + f64::from(step) / 20.0;
+            queue.run(STEP, |queue| {
+                queue.submit("work", random.poisson(mean));
+                queue.work(random.poisson(mean).max(1) as u32, |_| Report::Succeed);
+            });
+
+            let is_draining = queue.sampled().outlook.state == OutlookState::Draining;
+            changes += u32::from(is_draining != was_draining);
+            was_draining = is_draining;
+        }
+        assert!(changes <= 2, "seed {seed}: {changes} changes");
+    }
 }

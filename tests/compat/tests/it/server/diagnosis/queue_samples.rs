@@ -199,6 +199,37 @@ fn a_queue_that_has_lost_messages_needs_attention_and_a_scheduled_job_is_not_old
 }
 
 #[test]
+fn an_acceptable_wait_is_set_shown_exported_exceeded_and_removed() -> Result<()> {
+    let server = Server::dev()?;
+    let shell = Shell::operator(&server);
+    shell.done("queue create resets --max-wait 1h")?;
+    shell.done("queue set resets --max-wait 2m")?;
+    ensure!(shell.json("queue show resets")?["max_wait_seconds"] == 120);
+
+    let definitions = server.admin().get("/definitions")?.to_string();
+    ensure!(
+        definitions.contains(r#""holdfast:max-wait-seconds":"120""#),
+        "{definitions}"
+    );
+    let series = r#"holdfast_queue_max_wait_seconds{tenant="000000000000",queue="resets"}"#;
+    ensure!(server.metric(series)? == 120);
+
+    // A pause does not excuse the wait.
+    send(&mut server.sqs(), "resets", 1)?;
+    shell.done("queue pause resets")?;
+    server.advance(3 * MINUTE)?;
+    let late = queue(&server, "resets")?;
+    ensure!(late["max_wait_seconds"] == 120, "{late}");
+    ensure!(late["findings"][0]["code"] == "wait_exceeded", "{late}");
+
+    shell.done("queue set resets --max-wait none")?;
+    let unset = queue(&server, "resets")?;
+    ensure!(unset["max_wait_seconds"].is_null(), "{unset}");
+    ensure!(unset["findings"][0]["code"] == "paused", "{unset}");
+    Ok(())
+}
+
+#[test]
 fn a_list_is_filtered_counted_sorted_and_cut_and_is_fresh_unless_an_age_is_allowed() -> Result<()> {
     let server = Server::dev()?;
     let admin = server.admin();
