@@ -70,6 +70,7 @@ pub(crate) struct DefinedQueue {
     /// Attributes as for SetQueueAttributes
     #[serde(default)]
     pub(crate) attributes: BTreeMap<String, String>,
+    /// Tags of a new queue. Of an existing queue, an import sets only `holdfast:max-wait-seconds`, the acceptable wait
     #[serde(default)]
     pub(crate) tags: BTreeMap<String, String>,
     /// Limits as for PUT /limits/{queue}; without them an import leaves those of the queue as they are

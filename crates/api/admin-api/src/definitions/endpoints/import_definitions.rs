@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use sns_api::SnsApi;
 use sqs_api::{ImportMode, SqsApi};
-use types::{QueueKey, TopicKey};
+use types::{QueueKey, TopicKey, max_wait};
 
 use crate::access::directory::Directory;
 use crate::accounts::account::{AccountStore, account_number, stored_quotas};
@@ -160,6 +160,7 @@ impl Question for ImportQuestion {
         };
         import.queues(sqs, wanted, &keys, &there).await?;
         import.limits(broker, wanted, &keys, &there).await?;
+        import.max_waits(broker, wanted, &keys, &there).await?;
         import.topics(broker, core, sns, context, wanted, &keys).await?;
         import.webhooks(core, sns, rest, context, wanted, &keys).await?;
         import.schedules(broker, rest, wanted, &keys).await?;
@@ -742,6 +743,52 @@ impl Import {
 
                 let changes = Map::from_iter([("limits".to_owned(), json!(limits))]);
                 self.differs("set_limits", &target, changes);
+            }
+        }
+        Ok(())
+    }
+
+    /// Sets the acceptable wait of each existing queue whose definition states another one. A new queue gets the
+    /// setting with its other tags.
+    async fn max_waits(
+        &mut self,
+        broker: &Broker,
+        wanted: &Definitions,
+        keys: &Keys,
+        there: &Definitions,
+    ) -> Result<(), AdminAnswer> {
+        let there: BTreeMap<_, _> = there
+            .queues
+            .iter()
+            .map(|old| ((&old.account, &old.name), old.tags.get(max_wait::TAG)))
+            .collect();
+
+        for (queue, key) in wanted.queues.iter().zip(&keys.queues) {
+            let Some(old) = there.get(&(&queue.account, &queue.name)).copied() else {
+                continue;
+            };
+            let Some(value) = queue.tags.get(max_wait::TAG).filter(|value| Some(*value) != old) else {
+                continue;
+            };
+
+            let done = match max_wait::parse(value) {
+                Ok(_) if self.is_dry => Ok(()),
+                Ok(_) => {
+                    let tags = vec![(max_wait::TAG.into(), value.as_str().into())];
+                    let set = broker.tag_queue(key.clone(), tags).await;
+                    set.map_err(|error| refused(&error))
+                }
+                Err(error) => Err(invalid(
+                    "the acceptable wait is not valid",
+                    error.to_string(),
+                    "correct it in the file",
+                )),
+            };
+
+            let target = key.to_string();
+            if self.note(&target, done)? || self.is_dry {
+                let changes = Map::from_iter([(max_wait::TAG.to_owned(), json!(value))]);
+                self.differs("set_max_wait", &target, changes);
             }
         }
         Ok(())

@@ -199,18 +199,16 @@ fn a_queue_that_has_lost_messages_needs_attention_and_a_scheduled_job_is_not_old
 }
 
 #[test]
-fn an_acceptable_wait_is_set_shown_exported_exceeded_and_removed() -> Result<()> {
+fn an_acceptable_wait_is_set_shown_imported_exceeded_and_removed() -> Result<()> {
     let server = Server::dev()?;
     let shell = Shell::operator(&server);
     shell.done("queue create resets --max-wait 1h")?;
     shell.done("queue set resets --max-wait 2m")?;
     ensure!(shell.json("queue show resets")?["max_wait_seconds"] == 120);
 
-    let definitions = server.admin().get("/definitions")?.to_string();
-    ensure!(
-        definitions.contains(r#""holdfast:max-wait-seconds":"120""#),
-        "{definitions}"
-    );
+    let definitions = server.admin().get("/definitions")?;
+    shell.done("queue set resets --max-wait 1d")?;
+    server.admin().post("/definitions", definitions)?;
     let series = r#"holdfast_queue_max_wait_seconds{tenant="000000000000",queue="resets"}"#;
     ensure!(server.metric(series)? == 120);
 
