@@ -117,6 +117,14 @@ pub(super) fn describe_stall(queue: &SampledQueue, numbers: &mut Numbers) {
     describe_holder(queue, numbers);
 }
 
+/// Adds the details of a backlog that grows, or has begun to fall again, to `numbers`.
+pub(super) fn describe_growth(queue: &SampledQueue, numbers: &mut Numbers) {
+    if queue.outlook.state == OutlookState::Growing {
+        numbers.per_minute = queue.outlook.number;
+    }
+    describe_holder(queue, numbers);
+}
+
 /// Adds the worker and the jobs that keep due work waiting to `numbers`, if there are any.
 pub(super) fn describe_holder(queue: &SampledQueue, numbers: &mut Numbers) {
     let Some(oldest) = &queue.view.oldest_job_worker else {

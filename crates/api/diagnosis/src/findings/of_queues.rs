@@ -9,7 +9,7 @@ use types::{QueueKey, TenantId, WallTime};
 
 use super::finding::{Finding, FindingLevel, FindingLimit, FindingSubject, Numbers, OnsetTimes, lines};
 use super::of_jobs::{
-    describe_block, describe_holder, describe_stall, of_jobs, of_long_cancel, of_quarantine,
+    describe_block, describe_growth, describe_holder, describe_stall, of_jobs, of_long_cancel, of_quarantine,
 };
 use super::of_losses::{of_kept, of_losses};
 use crate::samples::{OutlookLevel, OutlookState, Sample, SampledQueue};
@@ -228,13 +228,11 @@ fn outlook(queue: &SampledQueue, sample: &Sample) -> Option<Finding> {
             numbers.in_flight = Some(counters.in_flight);
             FindingCode::Undeleted
         }
-        OutlookState::Growing => {
-            numbers.per_minute = outlook.number;
-            describe_holder(queue, &mut numbers);
+        // `Draining` is a warning while a backlog that grew has not fallen for long enough to count as recovered.
+        OutlookState::Growing | OutlookState::Draining => {
+            describe_growth(queue, &mut numbers);
             FindingCode::Growing
         }
-        // The backlog grew, and has not fallen for long enough to count as recovered.
-        OutlookState::Draining => FindingCode::Growing,
         // `long_wait` reports a wait beyond the acceptable one.
         OutlookState::Behind if queue.view.max_wait().is_some() => return None,
         OutlookState::Stalled | OutlookState::Snoozing | OutlookState::Behind => {

@@ -449,12 +449,17 @@ impl Track {
         (rises >= needed && !has_fallen).then_some(from)
     }
 
-    /// Returns whether the backlog is smaller than a minute ago, or than [`TREND_WINDOW`] ago.
+    /// Returns whether the backlog has fallen in both of the last two minutes, or by more than its noise over
+    /// [`TREND_WINDOW`].
     pub(super) fn has_shrunk(&self, now: Mark) -> bool {
-        let mut earlier = [MINUTE, TREND_WINDOW]
-            .into_iter()
-            .filter_map(|age| self.mark(age, now.at));
-        earlier.any(|mark| now.visible < mark.visible)
+        let mark = |age| self.mark(age, now.at).copied();
+
+        let is_falling = mark(2 * MINUTE)
+            .zip(mark(MINUTE))
+            .is_some_and(|(earlier, recent)| {
+                earlier.visible > recent.visible && recent.visible > now.visible
+            });
+        is_falling || mark(TREND_WINDOW).is_some_and(|from| from.visible > now.visible + noise(from, now))
     }
 
     /// Returns the backlog at the start of a fall that chance does not explain. The backlog must have fallen in each of

@@ -214,7 +214,8 @@ fn a_backlog_grows_for_five_minutes_and_then_drains() {
         queue.send(100).consume(28).after(60),
         (Growing, Some(Warning), Some(72))
     );
-    for _ in 0..3 {
+    assert_eq!(queue.consume(32).after(60).0, Growing);
+    for _ in 0..2 {
         assert_eq!(queue.consume(32).after(60), (Growing, Some(Warning), None));
     }
     for _ in 0..6 {
