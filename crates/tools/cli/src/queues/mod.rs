@@ -4,6 +4,7 @@ mod blocked_groups;
 mod deletion;
 mod description;
 mod list;
+mod max_wait;
 pub(crate) mod outlook;
 pub mod queue;
 pub(crate) mod rehearsal;
