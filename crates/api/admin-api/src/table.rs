@@ -239,6 +239,9 @@ field; a server sends its own at `/api/v1/openapi.json`. Send `Authorization: Be
 name for the audit log, or send a [personal token](../operations/operators.md). With `--dev`, no token is needed.
 Every endpoint rejects an unknown query parameter with 400.
 
+An error has a `code`, a `message`, a `cause` and a `hint`. Where they are known, `field` points to the body field at fault, `rule` names the
+broken rule, and `values` holds the rule's limits. For an SQS or SNS action, `cause` is the message that an SDK would get.
+
 `GET /api/v1/queues` answers in pages of `?max=` queues. Pass `next` as `?after=` for the following page, even if that queue was deleted.
 [Rates, outlooks and history](queue-samples.md) explains its numbers.
 

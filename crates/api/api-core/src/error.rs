@@ -445,7 +445,11 @@ impl ApiError {
     }
 
     fn from_topic(error: TopicError) -> Self {
-        let text = format!("The request failed because {error}.");
+        let mut text = format!("{error}.");
+        if let Some(first) = text.get_mut(..1) {
+            first.make_ascii_uppercase();
+        }
+
         match error {
             TopicError::NoSuchTopic | TopicError::NoSuchSubscription => Self::NotFound(text),
             TopicError::Changed => Self::Overloaded,

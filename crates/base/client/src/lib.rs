@@ -45,7 +45,7 @@ pub use percent::request_target;
 pub use proxy::Proxy;
 pub use response::{describe_status, lenient_http1, retry_after};
 pub use role::{Role, TokenSource};
-pub use sentence::{bare_code, parameter_of, reason_of};
+pub use sentence::{bare_code, detail_of, field_of, parameter_of, reason_of, without_aws_prefix};
 pub use sts::{RoleSession, UNUSABLE_TOKEN_FILE, role_code, role_hint};
 pub use tcp::connect_to_any;
 pub use tls::{ClientTls, LazyTls, named_authorities, system_authorities};

@@ -53,7 +53,7 @@ pub fn bare_code(code: &str) -> &str {
 }
 
 /// Table from message prefix to parameter name, for AWS errors that do not name their parameter in the usual position.
-const PARAMETERS: [(&str, &str); 20] = [
+const PARAMETERS: [(&str, &str); 25] = [
     ("Can only include alphanumeric", "QueueName"),
     ("The name of a FIFO queue", "QueueName"),
     ("Topic Name", "Name"),
@@ -77,6 +77,11 @@ const PARAMETERS: [(&str, &str); 20] = [
         "MessageBody",
     ),
     ("Empty message", "Message"),
+    ("SQS endpoint ARN", "Endpoint"),
+    ("Invalid parameter: Endpoint ", "Endpoint"),
+    ("Invalid protocol type", "Protocol"),
+    ("The MessageDeduplicationId parameter", "MessageDeduplicationId"),
+    ("Invalid attribute value was passed in", "MessageAttributeValue"),
 ];
 
 /// Returns the parameter that a validation error is about, so that the caller can choose a hint. AWS errors have no
@@ -108,6 +113,56 @@ pub fn parameter_of<'a>(code: &str, message: &'a str) -> Option<&'a str> {
         }
         _ => None,
     }
+}
+
+/// Returns the JSON pointer of the field that an error of the job API or the plain HTTP API is about.
+pub fn field_of(code: &str, message: &str) -> Option<String> {
+    if code != "invalid" {
+        return None;
+    }
+
+    let inner = without_part(message);
+    let named = if let Some(rest) = inner.strip_prefix("The body is not valid: ") {
+        rest.split_once(": ")?.0
+    } else if let Some(parameter) = parameter_of("InvalidParameterValue", inner) {
+        match parameter {
+            "MessageGroupId" => "group",
+            other => other,
+        }
+    } else {
+        let (first, rest) = inner.split_once(' ')?;
+        (rest.starts_with("must be ") || rest.starts_with("is not valid: ")).then_some(first)?
+    };
+
+    let is_in_path = |byte: u8| byte.is_ascii_lowercase() || matches!(byte, b'_' | b'.');
+    if !named.bytes().all(is_in_path) {
+        return None;
+    }
+
+    let path = named.replace('.', "/");
+    let job = message
+        .strip_prefix("jobs[")
+        .and_then(|rest| rest.split_once("]: "));
+    Some(match job {
+        Some((index, _)) => format!("/jobs/{index}/{path}"),
+        None => format!("/{path}"),
+    })
+}
+
+/// Returns an error message of SQS or SNS without the prefixes that say only that a parameter is invalid.
+pub fn without_aws_prefix(message: &str) -> &str {
+    let of_sqs = message.strip_prefix("One or more parameters are invalid. Reason: ");
+    sns_detail(message).or(of_sqs).unwrap_or(message)
+}
+
+/// Returns the part of an error message that describes the fault within a filter policy or a cron expression.
+pub fn detail_of(message: &str) -> &str {
+    let message = without_aws_prefix(message);
+    let of_cron = || Some(message.split_once("@daily (")?.1.rsplit_once("). Example: ")?.0);
+    message
+        .strip_prefix("FilterPolicy: ")
+        .or_else(of_cron)
+        .unwrap_or(message)
 }
 
 /// Strips the `jobs[3]: ` style prefix that the job API adds to an error about one job of a batch.
@@ -162,6 +217,28 @@ no_such_path not_found there is no such path";
                 expected
             );
         }
+    }
+
+    #[test]
+    fn an_error_of_the_job_api_points_to_its_field() {
+        for (message, expected) in [
+            ("rate.jobs must be from 1 to 1000000.", Some("/rate/jobs")),
+            ("from is not valid: it has no unit.", Some("/from")),
+            ("The body is not valid: kind: invalid type", Some("/kind")),
+            (
+                "jobs[1]: Value a b for parameter MessageGroupId is invalid.",
+                Some("/jobs/1/group"),
+            ),
+            ("The payload must be base64.", None),
+        ] {
+            assert_eq!(field_of("invalid", message).as_deref(), expected, "{message}");
+        }
+    }
+
+    #[test]
+    fn the_detail_of_a_cron_error_leaves_out_the_rule() {
+        let message = "cron must be five fields (minute) or a name such as @daily (no hour 25). Example: x";
+        assert_eq!(detail_of(message), "no hour 25");
     }
 
     #[test]

@@ -18,8 +18,9 @@ use crate::accounts::activity::activities_of;
 use crate::fanout::{Partitions, Question};
 use crate::protocol::answer::{AdminAnswer, encode};
 use crate::protocol::caller::Caller;
-use crate::protocol::refusals::{invalid, refused};
+use crate::protocol::refusals::{broken, refused};
 use crate::protocol::request_context::RequestContext;
+use crate::protocol::rule::Rule;
 use crate::sampler::Sampler;
 use crate::state::archives::archives_in;
 use crate::state::audit_log::{AuditLog, AuditNote};
@@ -181,9 +182,10 @@ pub(crate) fn name_of(tenants: &Tenants, tenant: TenantId) -> Option<String> {
 /// Parses an account number.
 pub(crate) fn account_number(text: &str) -> Result<TenantId, AdminAnswer> {
     text.parse().map_err(|_| {
-        invalid(
+        broken(
+            &Rule::new("account_number").with_value(text),
+            "An account number has 12 digits.",
             format!("{text:?} is not an account number"),
-            "an account number has 12 digits",
             r#""account": "200000000001""#,
         )
     })

@@ -5,7 +5,8 @@ use queue_core::ClaimRule;
 
 use crate::protocol::answer::AdminAnswer;
 use crate::protocol::caller::Role;
-use crate::protocol::refusals::invalid;
+use crate::protocol::refusals::{broken, invalid};
+use crate::protocol::rule::Rule;
 
 /// Maximum length of a claim, including its value.
 const CLAIM_BYTES_MAX: usize = 512;
@@ -65,8 +66,10 @@ pub(crate) fn checked(
             claim: name.into(),
             value: value.into(),
         })),
-        _ => Err(impossible(
-            &format!("a claim is NAME=VALUE, on one line of at most {CLAIM_BYTES_MAX} bytes"),
+        _ => Err(broken(
+            &Rule::new("claim").with_max(CLAIM_BYTES_MAX).at("/claim"),
+            format!("A claim is NAME=VALUE, on one line of at most {CLAIM_BYTES_MAX} bytes."),
+            "the claim is invalid",
             "write it like groups=sre",
         )),
     }

@@ -1,7 +1,8 @@
 //! Validation of labels, which describe the purpose of an access key.
 
 use crate::protocol::answer::AdminAnswer;
-use crate::protocol::refusals::invalid;
+use crate::protocol::refusals::broken;
+use crate::protocol::rule::Rule;
 
 /// Maximum length of a label.
 const LABEL_CHARACTERS_MAX: usize = 100;
@@ -13,9 +14,10 @@ pub(crate) fn checked_label(label: Option<&str>) -> Result<Option<Box<str>>, Adm
         return Ok(None);
     };
     if label.chars().count() > LABEL_CHARACTERS_MAX || label.contains(char::is_control) {
-        return Err(invalid(
+        return Err(broken(
+            &Rule::new("label").with_max(LABEL_CHARACTERS_MAX).at("/label"),
+            format!("A label has at most {LABEL_CHARACTERS_MAX} characters, and no control characters."),
             "the label is invalid",
-            format!("a label has at most {LABEL_CHARACTERS_MAX} characters, and no control characters"),
             "use one short line, such as \"billing worker\"",
         ));
     }

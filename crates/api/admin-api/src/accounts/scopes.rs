@@ -3,7 +3,8 @@
 use auth::Scope;
 
 use crate::protocol::answer::AdminAnswer;
-use crate::protocol::refusals::invalid;
+use crate::protocol::refusals::{broken, invalid};
+use crate::protocol::rule::Rule;
 
 /// Maximum number of scopes of a key or a role.
 const SCOPES_MAX: usize = 100;
@@ -24,11 +25,13 @@ pub(crate) fn checked_scopes(
     let check = |scope: &str| {
         if let Some(right) = corrected_scope(scope) {
             let cause = "the characters . : and / of a REST name are stored as hyphens";
-            return Err(invalid(message, cause, format!("use the scope {right}")));
+            let rule = Rule::new("scope_spelling").with_value(scope);
+            return Err(broken(&rule, message, cause, format!("use the scope {right}")));
         }
         match scope.parse::<Scope>() {
             Ok(scope) => Ok(scope.to_string().into()),
-            Err(error) => Err(invalid(
+            Err(error) => Err(broken(
+                &Rule::new("scope").with_value(scope),
                 message,
                 error.to_string(),
                 r#""scopes": ["send:orders"]"#,

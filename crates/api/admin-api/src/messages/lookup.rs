@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use admin_model::english::counted;
 use admin_model::messages::MessageFilter;
 use broker::{Broker, PeekedMessage};
 use queue_core::{Origins, PeekOptions};
@@ -80,7 +81,7 @@ async fn message_with_id(
     Err(conflict(
         "search_timed_out",
         format!("the search for message {id} timed out"),
-        format!("it is not among the first {} messages", scan.read),
+        format!("it is not among the first {}", counted(scan.read, "message")),
         "search the list of messages for the ID, and use the sequence number",
     ))
 }

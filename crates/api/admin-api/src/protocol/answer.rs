@@ -7,6 +7,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::protocol::role::Role;
+use crate::protocol::rule::{Rule, RuleValues};
 
 /// Content type of JSON responses.
 pub const JSON: &str = "application/json";
@@ -43,6 +44,24 @@ struct ErrorDocument<'a> {
     /// The field of the request's body that is wrong, as a JSON pointer such as /queues/0/name.
     #[serde(skip_serializing_if = "Option::is_none")]
     field: Option<&'a str>,
+    /// A stable name of the rule that the request broke, such as `filter_policy`. It is more specific than `code`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rule: Option<&'a str>,
+    /// The limits of the rule, and the offending value.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    values: Option<&'a RuleValues>,
+}
+
+impl<'a> ErrorDocument<'a> {
+    fn new(error: &'a AdminError) -> Self {
+        Self {
+            error,
+            missing: MissingRights::default(),
+            field: None,
+            rule: None,
+            values: None,
+        }
+    }
 }
 
 /// What a caller lacks.
@@ -81,23 +100,32 @@ impl AdminAnswer {
         Self::explained(
             status,
             ErrorDocument {
-                error,
                 missing,
-                field: None,
+                ..ErrorDocument::new(error)
             },
         )
     }
 
     /// Creates a 400 response that names the invalid field of the request body.
     pub(crate) fn wrong_field(error: &AdminError, field: &str) -> Self {
-        let missing = MissingRights::default();
-        let field = Some(field);
         Self::explained(
             StatusCode::BAD_REQUEST,
             ErrorDocument {
-                error,
-                missing,
-                field,
+                field: Some(field),
+                ..ErrorDocument::new(error)
+            },
+        )
+    }
+
+    /// Creates an error response that names the broken rule.
+    pub(crate) fn breaking(status: StatusCode, error: &AdminError, rule: &Rule) -> Self {
+        Self::explained(
+            status,
+            ErrorDocument {
+                field: rule.field.as_deref(),
+                rule: Some(rule.name),
+                values: Some(&rule.values),
+                ..ErrorDocument::new(error)
             },
         )
     }

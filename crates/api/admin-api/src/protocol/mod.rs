@@ -1,6 +1,8 @@
 //! Types common to every request: the caller, roles, and the form of responses and errors.
 
 pub(crate) mod answer;
+mod aws_rules;
+pub(crate) mod call_rules;
 pub(crate) mod caller;
 pub(crate) mod console_session;
 mod json_pointer;
@@ -8,3 +10,4 @@ pub(crate) mod operator_choice;
 pub(crate) mod refusals;
 pub(crate) mod request_context;
 pub(crate) mod role;
+pub(crate) mod rule;

@@ -3,6 +3,7 @@
 use api_core::{ApiError, OperatorRefusal};
 use axum::body::Bytes;
 use broker::BrokerError;
+use client::without_aws_prefix;
 use cluster::TokenError;
 use http::StatusCode;
 use queue_core::{PlacementError, QueueError};
@@ -10,7 +11,9 @@ use serde::de::DeserializeOwned;
 use types::Reason;
 
 use crate::protocol::answer::{AdminAnswer, AdminError};
+use crate::protocol::aws_rules::{self, StatedRule, stated};
 use crate::protocol::json_pointer;
+use crate::protocol::rule::Rule;
 
 const UNREADABLE: &str = "the request cannot be read";
 
@@ -83,6 +86,17 @@ pub(crate) fn invalid_field(
     AdminAnswer::wrong_field(&invalid_error(message.into(), cause.into(), hint.into()), field)
 }
 
+/// Builds a 400 error for a value that breaks a rule.
+pub(crate) fn broken(
+    rule: &Rule,
+    message: impl Into<String>,
+    cause: impl Into<String>,
+    hint: impl Into<String>,
+) -> AdminAnswer {
+    let error = invalid_error(message.into(), cause.into(), hint.into());
+    AdminAnswer::breaking(StatusCode::BAD_REQUEST, &error, rule)
+}
+
 const fn invalid_error(message: String, cause: String, hint: String) -> AdminError {
     AdminError {
         code: "invalid",
@@ -102,7 +116,8 @@ pub(crate) fn not_found(what: &str, named: &str, hint: Option<String>) -> AdminA
             .unwrap_or_else(|| format!("list them: GET /api/v1/{what}s").replace("accounts", "tenants")),
         retryable: false,
     };
-    AdminAnswer::refused(StatusCode::NOT_FOUND, &error)
+    let rule = Rule::new("missing").with_value(named);
+    AdminAnswer::breaking(StatusCode::NOT_FOUND, &error, &rule)
 }
 
 /// Converts a broker error into an error response.
@@ -130,15 +145,83 @@ pub(crate) fn refused(error: &BrokerError) -> AdminAnswer {
         ),
     };
 
+    let cause = error.to_string();
     let error_document = AdminError {
         code,
-        message: "the request failed".to_owned(),
-        cause: error.to_string(),
+        message: sentence(&cause),
+        cause,
         hint: hint.to_owned(),
         retryable: status == StatusCode::SERVICE_UNAVAILABLE,
     };
     let reason = ApiError::from(error.clone()).reason();
-    with_reason(AdminAnswer::refused(status, &error_document), reason)
+    let rule = if status == StatusCode::SERVICE_UNAVAILABLE {
+        aws_rules::of_code("ServiceUnavailable")
+    } else if let BrokerError::Queue(refusal) = error {
+        rule_of_queue_error(refusal)
+    } else {
+        None
+    };
+    with_reason(with_rule(status, error_document, rule), reason)
+}
+
+/// Returns the rule behind an error of the state machine that an operator can cause.
+fn rule_of_queue_error(refusal: &QueueError) -> Option<StatedRule> {
+    if let QueueError::MessageTooLong { .. } = refusal {
+        return Some(aws_rules::message_size());
+    }
+
+    let rules = [
+        (
+            QueueError::TenantExists,
+            "account_exists",
+            "Each account needs its own name and number.",
+        ),
+        (
+            QueueError::TenantHasQueues,
+            "account_in_use",
+            "Only an empty account can be deleted.",
+        ),
+        (
+            QueueError::TooManyKeys,
+            "key_quota",
+            "An account has a limited number of keys.",
+        ),
+        (
+            QueueError::NoSuchDestination,
+            "no_queue",
+            "Messages can only go to an existing queue.",
+        ),
+        (
+            QueueError::WrongDestinationType,
+            "queue_type",
+            "Messages move only between queues of one type.",
+        ),
+        (
+            QueueError::LevelTooLow,
+            "upgrade",
+            "This action needs every node to be upgraded.",
+        ),
+    ];
+    let own = rules.into_iter().find(|(error, ..)| error == refusal);
+    own.map(|(_, name, text)| stated(name, text)).or_else(|| {
+        let action = OperatorRefusal::from(&ApiError::from(refusal.clone()));
+        aws_rules::broken_by(&action).filter(|(rule, _)| rule.name != "unavailable" && rule.field.is_none())
+    })
+}
+
+/// Builds an error response. If the broken rule is known, the rule's sentence replaces the message.
+fn with_rule(status: StatusCode, error: AdminError, rule: Option<StatedRule>) -> AdminAnswer {
+    match rule {
+        Some((rule, message)) => AdminAnswer::breaking(status, &AdminError { message, ..error }, &rule),
+        None => AdminAnswer::refused(status, &error),
+    }
+}
+
+/// Returns a text with a capital letter and one final period.
+fn sentence(text: &str) -> String {
+    let mut characters = text.trim_end_matches([' ', '.']).chars();
+    let first = characters.next().map(|first| first.to_ascii_uppercase());
+    first.into_iter().chain(characters).chain(['.']).collect()
 }
 
 /// Adds the reason header, if there is a reason. The header distinguishes errors that share a code.
@@ -209,7 +292,7 @@ fn classify_queue_error(refusal: &QueueError) -> (StatusCode, &'static str, &'st
     }
 }
 
-/// Converts the error of an SQS or SNS action into an error response.
+/// Converts the error of an SQS or SNS action into an error response, whose cause keeps the wording of AWS.
 pub(crate) fn refused_action(refusal: &OperatorRefusal) -> AdminAnswer {
     let is_missing = refusal.code.ends_with("NonExistentQueue");
     let status = match StatusCode::from_u16(refusal.status) {
@@ -220,7 +303,7 @@ pub(crate) fn refused_action(refusal: &OperatorRefusal) -> AdminAnswer {
 
     let error = AdminError {
         code: refusal.code,
-        message: "the request failed".to_owned(),
+        message: sentence(without_aws_prefix(&refusal.message)),
         cause: refusal.message.clone(),
         hint: match status {
             StatusCode::NOT_FOUND => "check the name and the account",
@@ -233,7 +316,8 @@ pub(crate) fn refused_action(refusal: &OperatorRefusal) -> AdminAnswer {
         .to_owned(),
         retryable: status.is_server_error(),
     };
-    with_reason(AdminAnswer::refused(status, &error), refusal.reason)
+    let rule = aws_rules::broken_by(refusal);
+    with_reason(with_rule(status, error, rule), refusal.reason)
 }
 
 /// Builds the error for a request body that is too large or incomplete.

@@ -8,7 +8,8 @@ use types::WallTime;
 
 use crate::accounts::scopes::checked_scopes;
 use crate::protocol::answer::AdminAnswer;
-use crate::protocol::refusals::invalid;
+use crate::protocol::refusals::{broken, invalid};
+use crate::protocol::rule::Rule;
 
 /// Maximum number of subject patterns of a role.
 const SUBJECTS_MAX: usize = 20;
@@ -28,7 +29,8 @@ pub(crate) fn request_like(name: &str, role: Role) -> RoleRequest {
 /// issuer's existence is not checked.
 pub(crate) fn checked_role(request: &RoleRequest, message: &str, now: WallTime) -> Result<Role, AdminAnswer> {
     if !is_role_name(&request.name) {
-        return Err(invalid(
+        return Err(broken(
+            &Rule::new("role_name"),
             message,
             "the name of a role has 1 to 64 letters, digits and _ + = , . @ -, and begins with a letter or digit",
             "choose another name, such as worker",
@@ -59,7 +61,12 @@ fn check_subjects(request: &RoleRequest, message: &str) -> Result<(), AdminAnswe
         Some(format!("a role has 1 to {SUBJECTS_MAX} subjects, not {given}"))
     };
     let hint = "give the `sub` of the tokens, or a pattern such as system:serviceaccount:shop:*";
-    cause.map_or(Ok(()), |cause| Err(invalid(message, cause, hint)))
+    let Some(cause) = cause else {
+        return Ok(());
+    };
+
+    let rule = Rule::new("subjects").with_max(SUBJECTS_MAX).with_detail(&cause);
+    Err(broken(&rule, message, cause, hint))
 }
 
 fn session_seconds_max(request: &RoleRequest, message: &str) -> Result<u32, AdminAnswer> {

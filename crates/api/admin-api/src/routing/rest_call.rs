@@ -8,6 +8,7 @@ use serde::de::IgnoredAny;
 use serde_json::Value;
 
 use crate::protocol::answer::AdminAnswer;
+use crate::protocol::call_rules::with_broken_rule;
 use crate::protocol::caller::Caller;
 use crate::protocol::refusals::{not_found, too_large};
 use crate::state::audit_log::{AuditLog, AuditNote};
@@ -107,7 +108,11 @@ pub(super) async fn call(
 
     Ok(AdminAnswer {
         status,
-        body,
+        body: if status.is_client_error() {
+            with_broken_rule(body)
+        } else {
+            body
+        },
         header: matches!(status.as_u16(), 429 | 503).then_some(("retry-after", "1")),
     })
 }

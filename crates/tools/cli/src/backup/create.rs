@@ -321,8 +321,8 @@ fn partitions_text(manifest: &Manifest) -> String {
         .left_out_text()
         .map(|left_out| format!(", without {left_out}"));
     format!(
-        "{} partitions{}",
-        manifest.parts().count(),
+        "{}{}",
+        counted(manifest.parts().count(), "partition"),
         without.unwrap_or_default()
     )
 }

@@ -39,7 +39,7 @@ pub use self::resume::{resume_command, resume_restore};
 pub use self::saved_subscription::SavedSubscription;
 pub use self::seal_keys::seal_keys_of_server;
 use crate::connection::session::confirm;
-use crate::display::output::{print, print_part, text_or_json};
+use crate::display::output::{counted, print, print_part, text_or_json};
 use crate::display::quantity::size;
 use crate::display::table::Table;
 use crate::invocation::dry_run;
@@ -182,7 +182,7 @@ fn row(id: &str, manifest: &Result<Manifest, Error>) -> [String; 6] {
             size(manifest.content_bytes()),
             size(stored_bytes(manifest)),
             if manifest.is_partitioned() {
-                format!("{} partitions", manifest.parts().count())
+                counted(manifest.parts().count(), "partition")
             } else {
                 manifest.first.entry.to_string()
             },

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use super::answer;
 use super::target::Target;
 use crate::connection::refusal::failure_of;
+use crate::display::output::counted;
 use crate::invocation::failure::{Failure, Kind};
 use crate::invocation::queue_arg::QueueArg;
 
@@ -100,7 +101,10 @@ impl Queue {
             return Err(Failure::new(
                 Kind::Precondition,
                 format!("queue {name} is not empty"),
-                format!("it has {messages} messages, which bench would receive along with its own"),
+                format!(
+                    "it has {}, which bench would receive along with its own",
+                    counted(messages, "message")
+                ),
                 "use an empty queue, or leave out --queue",
             ));
         }

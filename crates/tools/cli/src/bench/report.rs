@@ -9,6 +9,7 @@ use super::ledger::Audit;
 use super::load::{Cost, Load};
 use super::scenario::Scenario;
 use super::tally::{Errors, Latency};
+use crate::display::output::counted;
 use crate::invocation::failure::{Failure, Kind};
 
 /// Name and version of the JSON format. Fields may be added, but changing a field requires a new version.
@@ -169,17 +170,17 @@ impl Report {
         };
 
         [
-            (checked.lost.unwrap_or_default(), "were acknowledged and lost"),
-            (checked.wrong_body, "have a body that was not sent"),
+            (checked.lost.unwrap_or_default(), "acknowledged and lost"),
+            (checked.wrong_body, "with a body that was not sent"),
             (
                 checked.out_of_order.unwrap_or_default(),
-                "were delivered out of order within their group",
+                "delivered out of order within their group",
             ),
-            (doubled, "were delivered twice by a FIFO queue"),
+            (doubled, "delivered twice by a FIFO queue"),
         ]
         .into_iter()
         .filter(|(count, _)| *count > 0)
-        .map(|(count, what)| format!("{count} messages {what}"))
+        .map(|(count, what)| format!("{} {what}", counted(count, "message")))
         .collect()
     }
 
@@ -294,17 +295,17 @@ pub(crate) mod tests {
         let lost = |report: &mut Report| report.checked.lost = Some(2);
         assert_eq!(
             verdict(lost, &complete),
-            damage("2 messages were acknowledged and lost")
+            damage("2 messages acknowledged and lost")
         );
         let wrong = |report: &mut Report| report.checked.wrong_body = 1;
         assert_eq!(
             verdict(wrong, &Ending::Interrupted),
-            damage("1 messages have a body that was not sent")
+            damage("1 message with a body that was not sent")
         );
         let disorder = |report: &mut Report| report.checked.out_of_order = Some(3);
         assert_eq!(
             verdict(disorder, &complete),
-            damage("3 messages were delivered out of order within their group")
+            damage("3 messages delivered out of order within their group")
         );
         // At least once is all that a standard queue promises.
         let doubled = |report: &mut Report| report.checked.duplicated = 4;
@@ -315,7 +316,7 @@ pub(crate) mod tests {
         };
         assert_eq!(
             verdict(doubled, &complete),
-            damage("4 messages were delivered twice by a FIFO queue")
+            damage("4 messages delivered twice by a FIFO queue")
         );
         let errors = |report: &mut Report| {
             report.errors.total = 5;

@@ -173,6 +173,17 @@ impl Failure {
         ExitCode::from(self.kind.exit_code())
     }
 
+    /// Returns the cause, or the server's error code if the cause would only repeat the first line.
+    fn shown_cause(&self) -> String {
+        let plain = |text: &str| text.trim_end_matches([' ', '.']).to_lowercase();
+        let cause = client::without_aws_prefix(&self.cause);
+        if self.code().is_empty() || plain(cause) != plain(&self.what) {
+            return self.cause.clone();
+        }
+
+        format!("the server returned {}", self.code())
+    }
+
     fn json(&self) -> String {
         let document = Document {
             error: Fields {
@@ -192,7 +203,7 @@ impl fmt::Display for Failure {
         // Continuation lines are indented, so that text from a server cannot be mistaken for a line of this report.
         let indented = |text: &str| text.replace('\n', "\n         ");
         writeln!(f, "error: {}", indented(&self.what))?;
-        writeln!(f, "  cause: {}", indented(&self.cause))?;
+        writeln!(f, "  cause: {}", indented(&self.shown_cause()))?;
         writeln!(f, "  try:   {}", indented(&with_account(&self.hint)))?;
         write!(
             f,
@@ -219,6 +230,18 @@ pub(crate) fn finish(done: Result<String, Failure>, as_json: bool) -> ExitCode {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_cause_does_not_repeat_the_first_line() {
+        let failure = Failure::new(
+            Kind::NotFound,
+            "There is no such task.",
+            "there is no such task",
+            "list",
+        );
+        let text = failure.with_code("not_found", None).to_string();
+        assert!(text.contains("cause: the server returned not_found\n"), "{text}");
+    }
 
     #[test]
     fn both_forms_say_the_same() {

@@ -17,8 +17,9 @@ use crate::accounts::keys::{SECRET_CHARACTERS, expiry_after, random_text};
 use crate::accounts::operators::describe_operator;
 use crate::accounts::origins::grant;
 use crate::protocol::caller::{ADMIN, Caller, DEV, Role};
-use crate::protocol::refusals::{invalid, refused};
+use crate::protocol::refusals::{broken, invalid, refused};
 use crate::protocol::role::{role_of, stored_role};
+use crate::protocol::rule::Rule;
 use crate::routing::endpoint::{AdminAnswer, AdminError, Call, Endpoint, StatusCode};
 use crate::state::audit_log::{AuditLog, AuditNote};
 use crate::state::resolver::Resolver;
@@ -129,12 +130,13 @@ fn check_name(name: &str) -> Result<(), AdminAnswer> {
         return Ok(());
     }
 
-    Err(invalid(
-        format!("{name:?} cannot be the name of an operator"),
+    Err(broken(
+        &Rule::new("operator_name").with_max(NAME_BYTES_MAX).at("/name"),
         format!(
-            "a name has 1 to {NAME_BYTES_MAX} letters, digits and . _ - @, begins with a letter or digit, and is not {ADMIN}, {DEV} or \
-             an account number"
+            "A name has 1 to {NAME_BYTES_MAX} letters, digits and . _ - @, begins with a letter or digit, and is not {ADMIN}, {DEV} or \
+             an account number."
         ),
+        format!("{name:?} cannot be the name of an operator"),
         "choose another name, such as on-call",
     ))
 }

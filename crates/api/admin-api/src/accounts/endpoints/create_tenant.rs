@@ -7,7 +7,8 @@ use queue_core::{OperatorChange, Quotas};
 use types::TenantId;
 
 use crate::accounts::account::{AccountStore, account_number, stored_quotas};
-use crate::protocol::refusals::invalid;
+use crate::protocol::refusals::broken;
+use crate::protocol::rule::Rule;
 use crate::routing::endpoint::{AdminAnswer, Call, Endpoint, StatusCode};
 use crate::state::audit_log::{AuditLog, AuditNote};
 
@@ -66,11 +67,12 @@ pub(crate) fn check_name(name: &str) -> Result<(), AdminAnswer> {
     if is_name && name.parse::<TenantId>().is_err() {
         return Ok(());
     }
-    Err(invalid(
-        format!("{name:?} cannot be the name of an account"),
+    Err(broken(
+        &Rule::new("account_name").with_max(NAME_BYTES_MAX).at("/name"),
         format!(
-            "a name has 1 to {NAME_BYTES_MAX} letters, digits, hyphens, underscores and dots, and is not an account number"
+            "A name has 1 to {NAME_BYTES_MAX} letters, digits, hyphens, underscores and dots, and is not an account number."
         ),
+        format!("{name:?} cannot be the name of an account"),
         r#""name": "acme""#,
     ))
 }

@@ -10,7 +10,8 @@ use rest_api::RestApi;
 use sns_api::SnsApi;
 use topics::{FILTER_POLICY, FILTER_POLICY_SCOPE};
 
-use crate::protocol::refusals::{conflict, invalid, refused};
+use crate::protocol::refusals::{broken, conflict, refused};
+use crate::protocol::rule::Rule;
 use crate::routing::endpoint::{Access, AdminAnswer, Call, Endpoint, StatusCode};
 use crate::state::account_calls::call_sns;
 use crate::state::audit_log::{AuditLog, AuditNote};
@@ -45,8 +46,14 @@ impl Endpoint for CreateWebhook {
         let topic_arn = key.arn(&core.options().region);
 
         let read = rest.read_webhook(&key, &context.host, &url, &secret);
-        let mut wanted =
-            read.map_err(|error| invalid("the webhook is not valid", error.to_string(), "correct it"))?;
+        let mut wanted = read.map_err(|error| {
+            let rule = if topics::is_malformed_secret(&secret) {
+                Rule::new("webhook_secret").at("/secret")
+            } else {
+                Rule::new("webhook_url").at("/url")
+            };
+            broken(&rule, error.to_string(), "the webhook is not valid", "correct it")
+        })?;
         if topic.find(&wanted).is_some() {
             return Err(conflict(
                 "conflict",

@@ -4,6 +4,7 @@ mod chosen_messages;
 mod dead_letter_triage;
 mod definitions;
 mod dropped_messages;
+mod error_rules;
 mod operator_hints;
 mod operator_lists;
 mod operator_verbs;

@@ -216,7 +216,7 @@ fn a_named_queue_must_be_there_and_empty_and_stays() -> Result<()> {
     let url = sqs.create_queue("orders", json!({}))?;
     sqs.call("SendMessage", json!({ "QueueUrl": url, "MessageBody": "mine" }))?;
     let refused = run(&server, "send --queue orders --messages 5")?;
-    ensure_ended(&refused, 5, &["queue orders is not empty", "1 messages"])?;
+    ensure_ended(&refused, 5, &["queue orders is not empty", "1 message,"])?;
     ensure!(sqs.counters(&url)? == [1, 0, 0], "{:?}", sqs.counters(&url)?);
 
     sqs.call("PurgeQueue", json!({ "QueueUrl": url }))?;
