@@ -1,8 +1,9 @@
 // The frame around every screen. Only the frame loads and refreshes data, and shows the loading, stale, failed and
 // forbidden states.
 import { html, nothing, render } from "./lit/lit-html.js";
-import { call, go, page, root, stored, withQuery } from "./page.js";
+import { go, page, read, root, send, stored, withQuery } from "./page.js";
 import { button, menu, notify } from "./parts/controls.js";
+import { closeDialogs } from "./parts/dialog.js";
 import { find } from "./parts/find.js";
 import { changeTheme, help, openRow, pause, setTheme } from "./parts/keys.js";
 import { dropStaleSelections } from "./parts/selection.js";
@@ -66,7 +67,7 @@ const refresh = async (isFresh = false) => {
 
   try {
     /** @type {Get} */
-    const get = (to, query) => call("GET", withQuery(to, query));
+    const get = (to, query) => read(withQuery(to, query));
     const session = /** @type {Promise<Api.Session>} */ (get("/session"));
     if (!page.session) {
       page.session = await session;
@@ -129,7 +130,7 @@ const prefer = (key, value) => {
   else draw();
 };
 
-const signOut = () => call("DELETE", "/session").catch((refusal) => notify(reason(refusal))).then(() => refresh());
+const signOut = () => send("DELETE", "/session").catch((refusal) => notify(reason(refusal))).then(() => refresh());
 
 /**
  * Switches the operator, and reloads the console so that none of the previous operator's data remains.
@@ -184,7 +185,12 @@ export const start = (all) => {
   // Browsers resolve a relative icon again whenever the address changes.
   document.querySelector("[rel=icon]")?.setAttribute("href", `${new URL("icon.svg", import.meta.url)}`);
 
-  addEventListener("popstate", () => refresh());
+  addEventListener("popstate", () => {
+    closeDialogs();
+    refresh();
+  });
+  // The browser may restore a page that was left, with its dialog.
+  addEventListener("pagehide", closeDialogs);
   document.addEventListener("visibilitychange", () => document.hidden || page.isPaused || refresh());
   addEventListener("click", (event) => {
     const to = /** @type {Element} */ (event.target).closest("a, button, label, summary, tr[tabindex]");

@@ -1,4 +1,5 @@
 // State and functions that all modules share: the URL, the session, and calls to the API.
+import { newId } from "./parts/forms/attempts.js";
 
 /** The console's base path. It is derived from this file's URL, so a proxy may add any prefix. */
 export const root = new URL("../", import.meta.url).pathname;
@@ -46,17 +47,17 @@ const proof = stored("proof") ?? stored("proof", crypto.getRandomValues(new Uint
 // A new tab starts with the most recently chosen operator, and then keeps its own choice.
 page.operator = stored("operator");
 
-/** Calls the API, and throws a `Failure`. @type {Call} */
-export const call = async (method, to, body, read = JSON.parse) => {
+/** Makes a request, and throws a `Failure`. @type {<T>(to: string, init: { method: string, body?: string, headers?: Values }, parse?: (answer: string) => T) => Promise<T>} */
+const request = async (to, { method, body, headers }, parse = JSON.parse) => {
   let response, answer;
   try {
     response = await fetch(`${root}../${to.startsWith("/") ? `api/v1${to}` : to}`, {
       method,
-      body: typeof body == "object" ? JSON.stringify(body) : body,
-      headers: { "content-type": "application/json", "x-holdfast-proof": `${stored("proof") ?? proof}`, "x-holdfast-operator": page.operator ?? "" },
+      body,
+      headers: { ...headers, "content-type": "application/json", "x-holdfast-proof": `${stored("proof") ?? proof}`, "x-holdfast-operator": page.operator ?? "" },
       signal: AbortSignal.timeout(30_000),
     });
-    answer = (response.ok ? read : JSON.parse)((await response.text()) || "{}");
+    answer = (response.ok ? parse : JSON.parse)((await response.text()) || "{}");
   } catch {
     throw { status: 0, code: response?.status == 413 ? "oversized" : "no_answer" };
   }
@@ -65,5 +66,12 @@ export const call = async (method, to, body, read = JSON.parse) => {
   throw { ...answer.error, status: response.status };
 };
 
-/** @type {(to: string, body?: object) => Promise<never>} */
-export const post = (to, body = {}) => call("POST", to, body);
+/** Reads from the API. `parse` parses a successful response. @type {<T>(to: string, parse?: (answer: string) => T) => Promise<T>} */
+export const read = (to, parse) => request(to, { method: "GET" }, parse);
+
+/** Sends a write with its id and its condition. Screens write through `ask` or `toggle` instead, which keep the id for a retry. @type {Send} */
+export const send = (method, to, body, { id = newId(), expect } = {}) => request(to, {
+  method,
+  body: typeof body == "object" ? JSON.stringify(body) : body,
+  headers: { "idempotency-key": id, ...(expect && { "holdfast-expect": encodeURIComponent(JSON.stringify(expect)) }) },
+});

@@ -16,9 +16,24 @@ declare global {
   type On<T> = { currentTarget: T };
 
   /** An error from the server. The status is 0 if the server did not respond. */
-  type Failure = Partial<Api.AdminError> & { status: number; code: string };
-  /** An API call. A path that starts with a slash is below /api/v1. A string body is sent unchanged. `read` parses a successful response. */
-  type Call = <T>(method: string, to: string, body?: object | string, read?: (answer: string) => T) => Promise<T>;
+  type Failure = Fault & { status: number; code: string };
+  /** An error from the server or from a form. A form throws `{ message, field }`, where `field` is the name of an input. */
+  type Fault = Partial<Omit<Api.AdminError, "rule" | "values" | "current">> & {
+    status?: number;
+    rule?: string | null;
+    values?: { min?: number; max?: number; value?: string; detail?: string };
+    current?: Current;
+    archive_begins?: string;
+  };
+  /** Fields of an action's subject, as the subject's own document shows them. A number may be a bound: `{ at_most: 12 }`. */
+  type Expected = Record<string, unknown>;
+  /** The present values of the fields that differ from the expected ones. */
+  type Current = Record<string, unknown>;
+  type WriteMethod = "POST" | "PUT" | "PATCH" | "DELETE";
+  /** A path that starts with a slash is below /api/v1. A string body is sent unchanged. */
+  type Write = (method: WriteMethod, to: string, body?: object | string) => Promise<never>;
+  type Post = (to: string, body?: object | string) => Promise<never>;
+  type Send = (method: WriteMethod, to: string, body?: object | string, action?: { id?: string; expect?: Expected }) => Promise<never>;
   type Get = <T>(to: string, query?: Query) => Promise<T>;
   type Tag = (parts: TemplateStringsArray, ...values: string[]) => string;
 
@@ -151,11 +166,62 @@ declare global {
     limit?: [value: number, label: string];
   }
 
+  /** A text that may name a bound of `expect`. `current` is empty until the server has reported a greater number. */
+  type Worded = string | ((current: Current) => string);
+  /** Sentences about what an action destroys or changes. Falsy entries are left out. */
+  type Consequences = View[];
+  /** A button that fills inputs, by their names. */
+  type Correction = { label: string; values: Values };
+
+  /** The only way for a dialog's `run` to write. */
+  interface Act {
+    /** Sends a write with the dialog's condition. The write takes effect once, however often the user presses the button. */
+    write: Write;
+    post: Post;
+    /** Sends a POST that is harmless to repeat, without the condition: a dry run, a count, or the creation of a missing queue. */
+    prepare: Post;
+    /** Shows a line about the progress, and returns whether the dialog is still open. */
+    report(line: string): boolean;
+  }
+
+  interface Outcome {
+    done: number;
+    /** By default, the sum of the other numbers. */
+    total?: number | null;
+    /** The number of items that have yet to follow a request, such as running jobs after a cancel. */
+    requested?: number;
+    skipped?: number | { reason: string }[];
+    skipped_by_reason?: Record<string, number>;
+  }
+
+  interface ListEnd {
+    /** The number of rows on this page. */
+    shown: number;
+    /** The number of rows on all pages, if known. */
+    total?: number | null;
+    /** The cursor of the next page, if there is one. */
+    next?: string | number | null;
+    /** The URL parameter of the cursor. A second list on a screen needs its own. */
+    key?: `after${string}` | "skip";
+  }
+
   interface Ask {
-    title: string;
+    title: Worded;
+    /**
+     * The state that the user confirms; the button waits for a promise. Or else the reason that there is none:
+     * - `creates`: the action only adds something;
+     * - `selection`: the request itself names the exact things, by an id that is never reused, a sequence or a cursor;
+     * - `edits`: the request holds only the values that the user has set;
+     * - `reads`: the action changes nothing.
+     */
+    expect: Expected | Promise<Expected> | "creates" | "selection" | "edits" | "reads";
+    /** Listed below the fields. The button waits for a function, which is called again when a bound was exceeded. */
+    consequences?: Consequences | ((current: Current) => Promise<Consequences>);
+    /** Offers other input from the data of an error. */
+    correct?: (failure: Failure) => Correction | false | undefined;
     /** Renders the form's fields. Called again after each input. */
     body?: (typed: Values) => View;
-    submit: string;
+    submit: Worded;
     /** The label of the button that closes the dialog, where "Cancel" would be ambiguous. */
     dismiss?: string;
     /** The name that the user must type to confirm an irreversible action. */
@@ -163,10 +229,11 @@ declare global {
     danger?: boolean;
     /** Whether the dialog shows what `run` returns, instead of closing. */
     staysOpen?: boolean;
-    /** `report` shows a line about the progress, and returns whether the dialog is still open. */
-    run: (typed: Values, report: (line: string) => boolean) => Promise<View>;
+    run: (typed: Values, act: Act) => Promise<View>;
   }
-  /** With `max`, the field takes a number. */
-  type FieldOptions = { value?: string | number; required?: boolean; min?: number; max?: number };
+  /** With `max`, the field takes a whole number. Text is trimmed, unless it `isVerbatim`. */
+  type FieldOptions = { value?: string | number; required?: boolean; min?: number; max?: number; isVerbatim?: boolean };
+  /** An input, a select or a text area. `original` is a text area's first value, with its line endings. */
+  type FormInput = HTMLInputElement & { original?: string };
   type Attribute = { name: string; type: string; value: string };
 }

@@ -1,8 +1,9 @@
 // The access keys of an account: their table, and the dialogs that create and change them.
 import { html } from "../lit/lit-html.js";
-import { call, path, withQuery } from "../page.js";
+import { path, withQuery } from "../page.js";
 import { action, button, copy, flagged } from "./controls.js";
-import { ask, field, tell } from "./dialog.js";
+import { ask, tell } from "./dialog.js";
+import { field } from "./forms/fields.js";
 import { table, unseen } from "./table.js";
 import { say, text, time, w } from "./words.js";
 
@@ -25,10 +26,10 @@ export function parseScopes(typed) {
   return typed.match(/[^\s,]+/g) ?? [];
 }
 
-/** Creates or rotates a key, and shows the variables that an SDK needs. @type {(to: string, request: object) => Promise<void>} */
-async function requestKey(to, request) {
+/** Creates or rotates a key, and shows the variables that an SDK needs. @type {(post: Post, to: string, request: object) => Promise<void>} */
+async function requestKey(post, to, request) {
   /** @type {Api.NewKey} */
-  const key = await call("POST", withQuery(to, { host: location.host }), request);
+  const key = await post(withQuery(to, { host: location.host }), request);
   showToCopy(w.newKey, withRegion([
     `AWS_ACCESS_KEY_ID=${key.access_key_id}`,
     `AWS_SECRET_ACCESS_KEY=${key.secret_access_key}`,
@@ -40,9 +41,10 @@ async function requestKey(to, request) {
 export function newKey({ account, name }) {
   ask({
     title: `${w.newKey}: ${name}`,
+    expect: "creates",
     body: () => html`${field(w.keyLabel, "label")}${scopesField()}${field(w.validDays, "days", { min: 1, max: 3650 })}`,
     submit: w.create,
-    run: ({ label, scopes, days }) => requestKey(path`/tenants/${account}/keys`, {
+    run: ({ label, scopes, days }, { post }) => requestKey(post, path`/tenants/${account}/keys`, {
       label,
       scopes: parseScopes(scopes),
       expires_in_seconds: +days * 86400 || null,
@@ -54,9 +56,10 @@ export function newKey({ account, name }) {
 function editLabel({ access_key_id: id, label }) {
   ask({
     title: `${w.edit}: ${id}`,
+    expect: "edits",
     body: () => field(w.keyLabel, "label", { value: label ?? "" }),
     submit: w.save,
-    run: (typed) => call("PATCH", path`/keys/${id}`, typed),
+    run: (typed, { write }) => write("PATCH", path`/keys/${id}`, typed),
   });
 }
 
@@ -64,9 +67,10 @@ function editLabel({ access_key_id: id, label }) {
 function rotate({ access_key_id: id }) {
   ask({
     title: `${w.rotate}: ${id}`,
+    expect: "selection",
     body: () => field(w.graceHours, "hours", { value: 24, max: 720, required: true }),
     submit: w.rotate,
-    run: ({ hours }) => requestKey(path`/keys/${id}/rotate`, { grace_seconds: +hours * 3600 }),
+    run: ({ hours }, { post }) => requestKey(post, path`/keys/${id}/rotate`, { grace_seconds: +hours * 3600 }),
   });
 }
 
@@ -75,10 +79,11 @@ function revoke(key) {
   const id = key.access_key_id;
   ask({
     title: `${w.revoke}: ${id}`,
+    expect: "selection",
     body: () => html`<p>${w.lastUsed}: ${lastUsed(key)}</p>`,
     confirm: id,
     submit: w.revoke,
-    run: () => call("DELETE", path`/keys/${id}`),
+    run: (_, { write }) => write("DELETE", path`/keys/${id}`),
   });
 }
 

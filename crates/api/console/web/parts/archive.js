@@ -1,8 +1,9 @@
 // The archive of a topic, and its replays to subscriptions.
 import { html } from "../lit/lit-html.js";
-import { call, path, post } from "../page.js";
+import { path } from "../page.js";
 import { action, facts, flagged, section } from "./controls.js";
-import { ask, check, field } from "./dialog.js";
+import { ask } from "./dialog.js";
+import { check, field } from "./forms/fields.js";
 import { say, time, w } from "./words.js";
 
 /** The units in which a retention is typed, largest first. @type {[string, number][]} */
@@ -25,8 +26,9 @@ function editArchive(topic, archive) {
   ask({
     title: say(w.archive.of, topic),
     body: () => html`${field(w.archive.retention, "retention", { value, required: true })}<p class="faint">${w.archive.retentionHint}</p>`,
+    expect: "edits",
     submit: w.save,
-    run: ({ retention }) => call("PUT", `${topicPath(topic)}/archive`, { retention: retention.trim() }),
+    run: ({ retention }, { write }) => write("PUT", `${topicPath(topic)}/archive`, { retention }),
   });
 }
 
@@ -35,9 +37,10 @@ function deleteArchive(topic) {
   ask({
     title: say(w.archive.of, topic),
     body: () => html`<p>${w.archive.turnOffHint}</p>`,
+    expect: "selection",
     confirm: topic.name,
     submit: w.archive.turnOff,
-    run: () => call("DELETE", `${topicPath(topic)}/archive`),
+    run: (_, { write }) => write("DELETE", `${topicPath(topic)}/archive`),
   });
 }
 
@@ -71,20 +74,22 @@ export function startReplay(topic, { arn, number, target }, archive) {
     title,
     body: () => html`${field(w.topicReplay.start, "from", { required: true })}${field(w.topicReplay.end, "to")}
       <p class="faint">${say(w.topicReplay.hint, archive)}</p>`,
+    expect: "reads",
     submit: w.topicReplay.count,
-    async run(typed) {
-      const times = { from: typed.from.trim(), to: typed.to.trim() || undefined };
+    async run(typed, { prepare }) {
+      const times = { from: typed.from, to: typed.to || undefined };
       /** @type {{ messages: number, exact: boolean, from: string | null, to: string | null }} */
-      const counted = await post(replays, { subscription: arn, ...times, dry_run: true });
+      const counted = await prepare(replays, { subscription: arn, ...times, dry_run: true });
 
       ask({
         title,
         body: () => html`<p><b>${say(counted.exact ? w.topicReplay.exactly : w.topicReplay.atMost, counted)}</b></p>
           <p>${w.topicReplay.duplicates}</p>${isRunning ? html`<p class="warning">${w.topicReplay.replaces}</p>` : ""}
           ${check(w.topicReplay.all, "all", false)}`,
+        expect: "selection",
         submit: w.replay,
         // The count's own times select the counted messages, however much later the replay is confirmed.
-        run: ({ all }) => post(replays, { subscription: arn, from: counted.from ?? "earliest", to: counted.to ?? undefined, all: all ? true : undefined }),
+        run: ({ all }, { post }) => post(replays, { subscription: arn, from: counted.from ?? "earliest", to: counted.to ?? undefined, all: all ? true : undefined }),
       });
     },
   });
@@ -96,8 +101,9 @@ export function startReplay(topic, { arn, number, target }, archive) {
  */
 function cancelAction({ id, state }) {
   const [label, hint] = state == "running" ? [w.stopReplay, w.topicReplay.stopHint] : [w.resume, w.topicReplay.resumeHint];
-  const run = () => post(path`/operations/${id}/cancel`);
-  return action(`${label}…`, () => ask({ title: label, body: () => html`<p>${hint}</p>`, submit: label, run }), "act");
+  /** @type {Ask["run"]} */
+  const run = (_, { post }) => post(path`/operations/${id}/cancel`);
+  return action(`${label}…`, () => ask({ title: label, body: () => html`<p>${hint}</p>`, expect: "selection", submit: label, run }), "act");
 }
 
 /**

@@ -1,19 +1,43 @@
 // Buttons, filters and the other small parts of screens.
 import { html, nothing } from "../lit/lit-html.js";
-import { may, page, post, set } from "../page.js";
+import { may, page, send, set } from "../page.js";
 import { forThisServer } from "./first-steps.js";
-import { count, reason, say, w } from "./words.js";
+import { actionFailure, count, say, w } from "./words.js";
 
 /** @type {(label: string, run: () => void, kind?: string) => View} */
 export const button = (label, run, kind = "button") => html`<button type="button" class=${kind} @click=${() => run()}>${label}</button>`;
 
+/** Returns a click handler that ignores the second click of a double click, which may hit a button that has just changed. @param {() => void} run */
+const once = (run) => (/** @type {MouseEvent} */ event) => event.detail > 1 || run();
+
 /** Renders a button that changes data. It is hidden from roles without permission, and disabled while the page is stale. @type {Action} */
 export const action = (label, run, kind = "button", role = "operator") =>
-  may(role) ? html`<button class=${kind} ?disabled=${page.isOld} @click=${() => run()}>${label}</button>` : "";
+  may(role) ? html`<button class=${kind} ?disabled=${page.isOld} @click=${once(run)}>${label}</button>` : "";
+
+/** Time after a toggle's response in which the toggle ignores presses, because they were meant for its previous label. */
+const SETTLE_MILLIS = 700;
+/** The API paths of the toggles that ignore presses. @type {Set<string>} */
+const settling = new Set();
+
+/** @type {(at: string, verb: string) => Promise<void>} */
+async function flip(at, verb) {
+  if (settling.has(at)) return;
+  settling.add(at);
+  page.draw();
+
+  await send("POST", `${at}/${verb}`, {}).catch((failure) => notify(actionFailure(failure)));
+  page.refresh(true);
+  setTimeout(() => {
+    settling.delete(at);
+    page.draw();
+  }, SETTLE_MILLIS);
+}
 
 /** Renders a button that pauses or resumes the resource at this API path. @type {(at: string, isPaused: boolean, kind?: string) => View} */
-export const toggle = (at, isPaused, kind) => action(isPaused ? w.resume : w.pause,
-  () => post(`${at}/${isPaused ? "resume" : "pause"}`).then(() => page.refresh(true), (failure) => notify(reason(failure))), kind);
+export const toggle = (at, isPaused, kind = "button") => may("operator")
+  ? html`<button class=${kind} ?disabled=${page.isOld} aria-disabled=${settling.has(at) || nothing}
+    @click=${once(() => flip(at, isPaused ? "resume" : "pause"))}>${isPaused ? w.resume : w.pause}</button>`
+  : "";
 
 /** @type {(id: string, label: View, items: [string, () => void][], kind?: string) => View} */
 export const menu = (id, label, items, kind = "button") => {
@@ -27,7 +51,10 @@ export const menu = (id, label, items, kind = "button") => {
 };
 
 /** Applies a filter or sort order, and returns to the first page. @type {(query: Query) => void} */
-export const narrow = (query) => set({ skip: "", after: "", open: "", ...query });
+export const narrow = (query) => {
+  const cursors = Object.keys(page.query).filter((key) => key == "skip" || key.startsWith("after"));
+  set({ ...Object.fromEntries(cursors.map((key) => [key, ""])), open: "", ...query });
+};
 
 /**
  * Renders buttons for the values of one URL parameter; the first value is the default.
@@ -56,6 +83,18 @@ export const search = (label, hint = label) => html`<input class="end" type="sea
 /** Renders the line below a list. `next` is the query of the next page, if there is one. @type {(summary: string, next: Query | false) => View} */
 export const pager = (summary, next) => html`<p class="row note pager">${summary}
   ${page.query.skip || page.query.after ? button(w.firstPage, () => narrow({}), "act") : ""}${next ? button(w.nextPage, () => narrow(next), "act") : ""}</p>`;
+
+/** Renders the line below a list that may be cut: "20 of 29", and the buttons for its pages. A whole list gets no line. @type {(list: ListEnd) => View} */
+export function listEnd({ shown, total, next, key = "after" }) {
+  const hasNext = next != null && next !== "";
+  const isLaterPage = Boolean(page.query[key]);
+  if (!hasNext && !isLaterPage && shown >= (total ?? 0)) return "";
+
+  const summary = total == null ? hasNext && say(w.shownOfMore, { shown }) : say(w.progress, { done: shown, total });
+  const turnTo = (/** @type {string | number} */ cursor) => () => set({ [key]: cursor, open: "" });
+  return html`<p class="row note pager">${summary || ""}
+    ${isLaterPage ? button(w.firstPage, turnTo(""), "act") : ""}${hasNext ? button(w.nextPage, turnTo(next), "act") : ""}</p>`;
+}
 
 /** Lists names and values, and omits unknown values. @type {(pairs: [View, View][]) => View} */
 export const facts = (pairs) => html`<dl>${pairs.map(([name, value]) => value == null ? "" : html`<dt>${name}</dt><dd>${value}</dd>`)}</dl>`;

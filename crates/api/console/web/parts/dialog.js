@@ -1,19 +1,34 @@
 // Dialogs. Each dialog has its own element, which a refresh never touches, so typed input is not lost.
 import { html, render } from "../lit/lit-html.js";
-import { page } from "../page.js";
+import { page, send } from "../page.js";
 import { button, notify } from "./controls.js";
-import { reason, say, w } from "./words.js";
+import { attempts, isUncertain } from "./forms/attempts.js";
+import { describeChange, withRaisedBounds } from "./forms/conditions.js";
+import { firstFault, markField } from "./forms/faults.js";
+import { field, inputsOf, valuesOf } from "./forms/fields.js";
+import { actionFailure, reason, say, w } from "./words.js";
 
 /** Opens a dialog, and returns it with a function that draws its content. @type {(title: string) => [HTMLDialogElement, (view: View) => void]} */
 export const open = (title) => {
   const dialog = document.body.appendChild(document.createElement("dialog"));
   dialog.ariaLabel = title;
   dialog.onclose = () => dialog.returnValue == "later" || dialog.remove();
+
+  let wasShown = false;
   return [dialog, (view) => {
     render(view, dialog);
-    if (!dialog.open && dialog.isConnected && !dialog.returnValue) dialog.showModal();
+    if (!wasShown && dialog.isConnected) dialog.showModal();
+    wasShown = true;
   }];
 };
+
+/** Closes all dialogs, also those that are hidden until the next sign-in. */
+export function closeDialogs() {
+  for (const dialog of document.querySelectorAll("dialog")) {
+    dialog.close();
+    dialog.remove();
+  }
+}
 
 /** Shows a dialog with only a Close button. @type {(title: string, body: View) => void} */
 export const tell = (title, body) => {
@@ -21,92 +36,208 @@ export const tell = (title, body) => {
   draw(html`<div class="form"><h2>${title}</h2>${body}<p class="end">${button(w.close, () => dialog.close())}</p></div>`);
 };
 
-/** Shows a form for an action. `run` may return a success notice; if `run` fails, the dialog shows the error. @type {(ask: Ask) => void} */
-export const ask = ({ title, body, submit, dismiss, confirm, danger = !!confirm, staysOpen, run }) => {
-  const [dialog, draw] = open(title);
-  let failure = "", progress = "", isBusy = false;
+/** Lists what an action destroys or changes. Empty lines are left out. @type {(lines: Consequences) => View} */
+export function consequenceList(lines) {
+  const given = lines.filter(Boolean);
+  return given.length ? html`<ul class="consequences warning" aria-label=${w.consequences}>${given.map((line) => html`<li>${line}</li>`)}</ul>` : "";
+}
+
+/** A dialog that performs an action at most once, and only on the state that it has shown. */
+class ActionDialog {
+  #options;
+  #dialog;
+  #draw;
+  #attempts = attempts(send);
+  /** The confirmed state, if the action has one. @type {Expected | undefined} */
+  #expected;
+  /** The values that the server has reported instead of the confirmed ones. @type {Current} */
+  #current = {};
+  /** @type {Consequences} */
+  #consequences = [];
+  /** `ended` means that pressing again could only act on something that the user has not confirmed. @type {"loading" | "ready" | "busy" | "ended"} */
+  #phase = "ready";
+  #progress = "";
   /** @type {View} */
-  let result;
+  #result;
+  /** The error that is about no single field. */
+  #error = "";
+  /** @type {Correction | undefined} */
+  #correction;
+  /** @type {(() => void) | undefined} */
+  #unmarkField;
 
-  /** @returns {Values} */
-  const values = () => Object.fromEntries(/** @type {HTMLInputElement[]} */ ([...dialog.querySelectorAll("[name]")])
-    .map((input) => [input.name, input.type == "checkbox" && !input.checked ? "" : input.value]));
+  /** @param {Ask} options */
+  constructor(options) {
+    this.#options = options;
+    [this.#dialog, this.#draw] = open(this.#worded(options.title));
+  }
 
-  const report = (/** @type {string} */ line) => {
-    progress = line;
-    if (dialog.open) show();
-    return dialog.open;
-  };
-
-  const send = async (/** @type {Event} */ event) => {
-    event.preventDefault();
-    if (isBusy) return;
-    [isBusy, failure, progress, result] = [true, "", "", ""];
-    show();
+  /** Shows the dialog, and loads its condition and its consequences. */
+  async start() {
+    const { expect, consequences } = this.#options;
+    if (!(expect instanceof Promise)) this.#expected = typeof expect == "object" ? structuredClone(expect) : undefined;
+    if (Array.isArray(consequences)) this.#consequences = consequences;
+    if (expect instanceof Promise || typeof consequences == "function") this.#phase = "loading";
+    this.#show();
+    if (this.#phase != "loading") return;
 
     try {
-      result = await run(values(), report);
-      if (!staysOpen) dialog.close();
-      if (typeof result == "string") notify(result);
-      page.refresh(true);
+      [this.#expected] = await Promise.all([expect instanceof Promise ? expect : this.#expected, this.#loadConsequences()]);
+      this.#phase = "ready";
     } catch (error) {
-      const refusal = /** @type {Failure} */ (error);
-      failure = refusal.code == "no_answer" ? w.maybeDone : reason(refusal);
+      this.#phase = "ended";
+      this.#error = reason(/** @type {Fault} */ (error));
+    }
+    this.#show();
+  }
+
+  /** A failure only warns, so that an outage of the source does not prevent the action. */
+  async #loadConsequences() {
+    const { consequences } = this.#options;
+    if (typeof consequences == "function") this.#consequences = await consequences(this.#current).catch(() => [w.consequencesUnknown]);
+  }
+
+  /** @param {Worded} text */
+  #worded(text) {
+    return typeof text == "string" ? text : text(this.#current);
+  }
+
+  #clearError() {
+    this.#unmarkField?.();
+    this.#unmarkField = undefined;
+    this.#error = "";
+    this.#correction = undefined;
+  }
+
+  /** @param {Event} event */
+  async #submit(event) {
+    event.preventDefault();
+    if (this.#phase != "ready") return;
+
+    this.#clearError();
+    const fault = firstFault(this.#dialog);
+    if (fault) return this.#showError(fault, reason(fault));
+
+    this.#phase = "busy";
+    this.#progress = "";
+    this.#result = "";
+    this.#show();
+    try {
+      await this.#run();
+    } catch (error) {
+      await this.#fail(/** @type {Failure} */ (error));
+    }
+  }
+
+  async #run() {
+    const write = this.#attempts(this.#expected);
+    this.#result = await this.#options.run(valuesOf(this.#dialog), {
+      write,
+      post: (to, body = {}) => write("POST", to, body),
+      prepare: (to, body = {}) => send("POST", to, body),
+      report: (line) => {
+        this.#progress = line;
+        this.#show();
+        return this.#dialog.open;
+      },
+    });
+
+    this.#attempts = attempts(send);
+    this.#phase = "ready";
+    if (this.#options.staysOpen) this.#show();
+    else this.#dialog.close();
+
+    if (typeof this.#result == "string") notify(this.#result);
+    page.refresh(true);
+  }
+
+  /** @param {Failure} failure */
+  async #fail(failure) {
+    // Any error but invalid input suggests that the page behind the dialog is out of date.
+    if (failure.status != null && failure.status != 400) page.refresh(true);
+
+    const sentence = failure.code == "changed" ? await this.#acceptChange(failure.current ?? {}) : actionFailure(failure);
+    if (failure.code == "already_done") this.#phase = "ended";
+    if (this.#phase == "busy") this.#phase = "ready";
+
+    if (!this.#dialog.open) notify(sentence);
+    this.#correction = isUncertain(failure) ? undefined : this.#options.correct?.(failure) || undefined;
+    this.#showError(failure, sentence);
+  }
+
+  /** Offers the action again only if a bound was exceeded. Returns the sentence about the change. @param {Current} current */
+  async #acceptChange(current) {
+    const raised = this.#expected && withRaisedBounds(this.#expected, current);
+    if (raised) {
+      this.#expected = raised;
+      this.#current = { ...this.#current, ...current };
+      await this.#loadConsequences();
+    } else {
+      this.#phase = "ended";
+    }
+    return [w.changes.nothingDone, describeChange(current), raised && w.changes.confirmAgain].filter(Boolean).join(" ");
+  }
+
+  /** @type {(fault: Fault, sentence: string) => void} */
+  #showError(fault, sentence) {
+    this.#show();
+    this.#unmarkField = markField(this.#dialog, fault, sentence);
+    if (!this.#unmarkField) this.#error = sentence;
+    this.#show();
+
+    // The focused button is gone.
+    if (this.#phase == "ended") /** @type {HTMLElement | null} */ (this.#dialog.querySelector(".end > button"))?.focus();
+  }
+
+  /** Fills in the correction's values, which the user then confirms. @param {Correction} correction */
+  #correct({ values }) {
+    const inputs = inputsOf(this.#dialog).filter(({ name }) => name in values);
+    for (const input of inputs) {
+      if (input.type == "checkbox") input.checked = Boolean(values[input.name]);
+      else input.value = values[input.name];
     }
 
-    isBusy = false;
-    if (dialog.open) show();
-    else if (failure) notify(failure);
-  };
+    this.#clearError();
+    this.#show();
+    inputs[0]?.focus();
+  }
 
-  const show = () => draw(html`<form class="form" autocomplete="off" @submit=${send} @input=${show}>
-    <h2>${title}</h2>${body?.(values())}${confirm ? field(say(w.typeName, { name: confirm }), "confirm") : ""}
-    ${progress && html`<p role="status">${progress}</p>`}
-    ${failure ? html`<p role="alert" class="critical">${failure}</p>` : ""}${staysOpen ? html`<div aria-live="polite">${result}</div>` : ""}
-    <p class="row end">${button(dismiss ?? (staysOpen ? w.close : w.cancel), () => dialog.close())}
-      <button class="button main ${danger ? "danger" : ""}" aria-busy=${isBusy} ?disabled=${confirm && values().confirm != confirm}>${submit}</button></p>
-  </form>`);
-  show();
-};
+  #edit() {
+    if (this.#unmarkField) this.#clearError();
+    this.#show();
+  }
 
-/** @type {(label: string, name: string, options?: FieldOptions) => View} */
-export const field = (label, name, { value = "", required, max, min = 0 } = {}) => max
-  ? html`<label>${label}<input name=${name} type="number" min=${min} max=${max} value=${value} ?required=${required}></label>`
-  : html`<label>${label}<input name=${name} value=${value} ?required=${required} spellcheck="false" autocapitalize="off"></label>`;
+  #show() {
+    const { title, body, confirm, staysOpen } = this.#options;
+    const typed = valuesOf(this.#dialog);
+    const correction = this.#correction;
+    const status = this.#phase == "loading" ? w.loading : this.#progress;
 
-/** @type {(label: string, name: string, value?: string, required?: boolean) => View} */
-export const area = (label, name, value = "", required) =>
-  html`<label>${label}<textarea name=${name} aria-label=${label} rows="5" spellcheck="false" ?required=${required} .value=${value}></textarea></label>`;
+    this.#dialog.ariaLabel = this.#worded(title);
+    this.#draw(html`<form class="form" autocomplete="off" novalidate @submit=${(/** @type {Event} */ event) => this.#submit(event)} @input=${() => this.#edit()}>
+      <h2>${this.#worded(title)}</h2>${body?.(typed)}${consequenceList(this.#consequences)}
+      ${confirm ? field(say(w.typeName, { name: confirm }), "confirm") : ""}
+      ${status && html`<p role="status">${status}</p>`}
+      ${this.#error && html`<p role="alert" class="critical">${this.#error}</p>`}
+      ${correction && html`<p>${button(correction.label, () => this.#correct(correction))}</p>`}
+      ${staysOpen ? html`<div aria-live="polite">${this.#result}</div>` : ""}
+      ${this.#buttons(typed)}
+    </form>`);
+  }
 
-/** @type {(label: string, name: string, choices: string[][], chosen?: string) => View} */
-export const select = (label, name, choices, chosen) =>
-  html`<label>${label}<select name=${name} aria-label=${label}>${choices.map(([value, shown]) => html`<option value=${value} ?selected=${value == chosen}>${shown ?? value}</option>`)}</select></label>`;
+  /** @param {Values} typed */
+  #buttons(typed) {
+    const { submit, dismiss, confirm, danger = Boolean(confirm), staysOpen } = this.#options;
+    const hasEnded = this.#phase == "ended";
+    const isBlocked = this.#phase == "loading" || Boolean(confirm && typed.confirm != confirm);
+    // The second click of a double click must not confirm the warning that the first click has caused.
+    const ignoreRepeat = (/** @type {MouseEvent} */ event) => event.detail > 1 && event.preventDefault();
 
-/** @type {(label: string, name: string, isChecked?: boolean) => View} */
-export const check = (label, name, isChecked) => html`<label><input type="checkbox" name=${name} ?checked=${isChecked}>${label}</label>`;
+    return html`<p class="row end">${button(hasEnded ? w.close : dismiss ?? (staysOpen ? w.close : w.cancel), () => this.#dialog.close())}
+      ${hasEnded ? "" : html`<button class="button main ${danger ? "danger" : ""}" aria-busy=${this.#phase == "busy"} ?disabled=${isBlocked}
+        @click=${ignoreRepeat}>${this.#worded(submit)}</button>`}</p>`;
+  }
+}
 
-/** Returns the original text if it was not edited, because a text area changes line endings. @type {(typed: string, original?: string | null) => string} */
-export const edited = (typed, original) => (original && original.replace(/\r\n?/g, "\n") == typed ? original : typed);
-
-/** Renders a choice of account, which is hidden if there is only one account. */
-export const accountField = () => {
-  const accounts = (page.session?.tenants ?? []).map(({ account, name }) => [account, name ?? account]);
-  return html`<div ?hidden=${accounts.length == 1}>${accounts.length ? select(w.account, "account", accounts) : field(w.account, "account", { required: true })}</div>`;
-};
-
-/** Renders the rows for message attributes: the filled rows and an empty row, up to 10. @type {(typed: Values, given?: Attribute[]) => View} */
-export const attributeFields = (typed, given = []) => {
-  const rows = Math.max(given.length, ...[...Array(10).keys()].map((i) => (typed[`name${i}`] || typed[`value${i}`] ? i + 1 : 0)));
-  return [...Array(Math.min(10, rows + 1)).keys()].map((i) => {
-    const { name = "", type = "String", value = "" } = given[i] ?? {};
-    return html`<div class="row">${field(w.attribute, `name${i}`, { value: name })}
-      ${select(w.type, `type${i}`, [...new Set([type, "String", "Number", "Binary"])].map((choice) => [choice]))}${field(w.value, `value${i}`, { value })}</div>`;
-  });
-};
-
-/** Reads the attribute rows. An unedited value is kept, because an input drops line endings. @type {(typed: Values, given?: Attribute[]) => Attribute[]} */
-export const attributesOf = (typed, given = []) => [...Array(10).keys()].filter((i) => typed[`name${i}`] || typed[`value${i}`]).map((i) => ({
-  name: typed[`name${i}`],
-  type: typed[`type${i}`],
-  value: given[i]?.value.replace(/[\r\n]/g, "") == typed[`value${i}`] ? given[i].value : typed[`value${i}`],
-}));
+/** Shows a form for an action. `run` may return a success notice; if `run` fails, the dialog shows the error. @type {(options: Ask) => void} */
+export const ask = (options) => void new ActionDialog(options).start();

@@ -1,6 +1,6 @@
 // One search for queues, topics, schedules, jobs and messages.
 import { html } from "../lit/lit-html.js";
-import { call, link, withQuery } from "../page.js";
+import { link, read, withQuery } from "../page.js";
 import { open } from "./dialog.js";
 import { reason, w } from "./words.js";
 
@@ -20,7 +20,7 @@ export const find = () => {
   /** @type {(text: string, results: Api.Found[], after?: string) => Promise<void>} */
   const look = async (text, results, after) => {
     try {
-      const answer = /** @type {Api.FindResults} */ (await call("GET", withQuery("/find", { text, after })));
+      const answer = /** @type {Api.FindResults} */ (await read(withQuery("/find", { text, after })));
       if (text != wanted || !dialog.open) return;
       results = [...results, ...answer.results];
       show(results, answer.next ? w.searching : answer.has_more ? w.moreFound : results.length ? "" : w.nothingFound);

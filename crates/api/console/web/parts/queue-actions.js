@@ -1,12 +1,14 @@
 // The dialogs that change a queue or its messages.
 import { html } from "../lit/lit-html.js";
-import { call, go, link, page, path, post, withQuery } from "../page.js";
+import { go, link, path, read, withQuery } from "../page.js";
 import { button, copy } from "./controls.js";
-import { area, ask, attributeFields, attributesOf, field } from "./dialog.js";
+import { ask } from "./dialog.js";
+import { area, attributeFields, attributesOf, field } from "./forms/fields.js";
+import { outcome } from "./outcome.js";
 import { count, period, say, w } from "./words.js";
 
-/** @type {(queue: Api.QueueDetails, name: string, input?: object) => Promise<never>} */
-const sqs = (queue, name, input) => post(path`/tenants/${queue.account}/sqs/${name}`, { QueueUrl: `${location.origin}/${queue.account}/${queue.name}`, ...input });
+/** @type {(post: Post, queue: Api.QueueDetails, name: string, input?: object) => Promise<never>} */
+const sqs = (post, queue, name, input) => post(path`/tenants/${queue.account}/sqs/${name}`, { QueueUrl: `${location.origin}/${queue.account}/${queue.name}`, ...input });
 
 /** @type {(word: string) => string} */
 const quoted = (word) => (/^[\w./=-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
@@ -19,9 +21,9 @@ const command = (queue, typed) => {
   return ["holdfast", "send", queue.name, ...flags.flatMap(([flag, value]) => (value ? `--${flag}${value[0] == "-" ? "=" : " "}${quoted(value)}` : []))].join(" ");
 };
 
-/** Returns the attribute fields of a dialog in the format of SendMessage. @type {(typed: Values, given?: Attribute[]) => object} */
-export function messageAttributes(typed, given) {
-  const attributes = attributesOf(typed, given);
+/** Returns the attribute fields of a dialog in the format of SendMessage. @type {(typed: Values) => object} */
+export function messageAttributes(typed) {
+  const attributes = attributesOf(typed);
   if (new Set(attributes.map(({ name }) => name)).size < attributes.length) throw { message: w.sameAttribute };
   return Object.fromEntries(attributes.map(({ name, type, value }) =>
     [name, { DataType: type, [type.startsWith("Binary") ? "BinaryValue" : "StringValue"]: value }]));
@@ -31,13 +33,14 @@ export function messageAttributes(typed, given) {
 export const send = (queue) => {
   ask({
     title: say(w.sendTo, queue),
+    expect: "creates",
     body: (typed) => html`${area(w.body, "body", "", true)}${attributeFields(typed)}
       ${queue.type == "fifo" ? html`<div class="row">${field(w.group, "group", { required: true })}
         ${field(w.deduplicationId, "dedup", { required: queue.attributes.ContentBasedDeduplication != "true" })}</div>` : field(w.delaySeconds, "delay", { max: 900 })}
       <p>${button(w.copyCommand, () => copy(command(queue, typed)), "act")}</p>`,
     submit: w.send,
-    run: async (typed) => {
-      const { MessageId } = await sqs(queue, "SendMessage", {
+    run: async (typed, { post }) => {
+      const { MessageId } = await sqs(post, queue, "SendMessage", {
         MessageBody: typed.body, MessageAttributes: messageAttributes(typed), DelaySeconds: typed.delay ? +typed.delay : undefined,
         MessageGroupId: typed.group, MessageDeduplicationId: typed.dedup || undefined,
       });
@@ -53,17 +56,18 @@ export const changeSettings = (queue) => {
   const before = { ...queue.attributes, target: queue.dead_letter_queue ?? "", receives: `${policy.maxReceiveCount ?? 5}` };
   ask({
     title: `${w.changeSettings}: ${queue.name}`,
+    expect: "edits",
     body: (typed) => html`${Object.entries(w.settings).map(([name, label]) =>
       field(`${label} (${name == "MaximumMessageSize" ? w.bytes[0] : w.s})`, name, { value: before[name], max: 2 ** 31, required: true }))}
       <div class="row">${field(w.deadLetterQueue, "target", { value: before.target })}${field(w.maxReceives, "receives", { value: before.receives, min: 1, max: 1000, required: true })}</div>
       <p class="critical" aria-live="polite">${total(queue) && +typed.MessageRetentionPeriod < queue.retention_seconds ? say(w.shorterRetention, { seconds: period(+typed.MessageRetentionPeriod) }) : ""}</p>`,
     submit: w.save,
-    run: async (typed) => {
+    run: async (typed, { post }) => {
       const { target, receives, ...Attributes } = Object.fromEntries(Object.entries(typed).filter(([name, value]) => value != before[name]));
       if (target != null || receives != null) {
         Attributes.RedrivePolicy = typed.target && JSON.stringify({ deadLetterTargetArn: before.QueueArn.slice(0, -queue.name.length) + typed.target, maxReceiveCount: +typed.receives });
       }
-      if (Object.keys(Attributes).length) await sqs(queue, "SetQueueAttributes", { Attributes });
+      if (Object.keys(Attributes).length) await sqs(post, queue, "SetQueueAttributes", { Attributes });
     },
   });
 };
@@ -92,12 +96,13 @@ function quarantineWarning(typed, limits) {
 /** Opens the limits dialog, which replaces all limits. An empty field removes its limit. @type {(queue: Api.QueueDetails) => void} */
 export const changeLimits = ({ account, name, limits }) => ask({
   title: `${w.changeLimits}: ${name}`,
+  expect: "edits",
   body: (typed) => html`<div class="row">${limitField(w.jobLimits.concurrency, "concurrency", limits.concurrency)}
       ${limitField(w.jobLimits.concurrency_per_group, "concurrency_per_group", limits.concurrency_per_group)}</div>
     ${rateFields("rate", w.ratePeriod, limits)}${rateFields("rate_per_group", w.groupRatePeriod, limits)}
     ${limitField(w.quarantineSeconds, "quarantine_seconds", limits.quarantine_seconds, QUARANTINE_SECONDS_MAX)}${quarantineWarning(typed, limits)}`,
   submit: w.save,
-  run: (typed) => call("PUT", path`/tenants/${account}/limits/${name}`, {
+  run: (typed, { write }) => write("PUT", path`/tenants/${account}/limits/${name}`, {
     concurrency: +typed.concurrency || null,
     concurrency_per_group: +typed.concurrency_per_group || null,
     rate: rateOf(typed, "rate"),
@@ -115,7 +120,7 @@ const SCHEDULES_NAMED = 10;
 /** Returns the warning about the schedules that are deleted with a queue. @type {(queue: Api.QueueDetails) => Promise<View>} */
 async function scheduleWarning({ account, name }) {
   // A queue can be deleted even if its schedules cannot be listed.
-  const listing = call("GET", withQuery("/schedules", { tenant: account, queue: name, max: SCHEDULES_NAMED })).catch(() => null);
+  const listing = read(withQuery("/schedules", { tenant: account, queue: name, max: SCHEDULES_NAMED })).catch(() => null);
   const list = /** @type {Api.ScheduleList | null} */ (await listing);
   if (!list?.total) return "";
 
@@ -135,18 +140,19 @@ const destroy = async (verb, queue, incarnation) => {
   let accepted = total(queue);
   ask({
     title: say(verb == "purge" ? w.purgeQueue : w.deleteQueue, { name: queue.name, n: accepted }),
+    expect: "selection",
     body: () => html`<p>${w.purgeHint}</p>${schedules}`,
     confirm: queue.name,
     submit: w[verb],
-    run: async () => {
-      const n = total(await call("GET", at)), list = /** @type {Api.MessageList} */ (await call("GET", `${at}/messages?max=1`));
+    run: async (_, { post }) => {
+      const n = total(await read(at)), list = /** @type {Api.MessageList} */ (await read(`${at}/messages?max=1`));
       if (list.incarnation != incarnation) throw { code: "queue_replaced" };
       if (n > accepted) {
         accepted = Infinity;
         throw { message: say(w.holdsMore, { n }) };
       }
 
-      await sqs(queue, verb == "purge" ? "PurgeQueue" : "DeleteQueue");
+      await sqs(post, queue, verb == "purge" ? "PurgeQueue" : "DeleteQueue");
       if (verb == "delete") go(link("", []));
     },
   });
@@ -162,12 +168,6 @@ export const moreActions = (queue, incarnation) => [
 /** The last bulk action on a search, and the screen that shows its progress. @type {{ operation?: Api.Operation, place?: string }} */
 export const lastOperation = {};
 
-/** Refreshes the page and rethrows, because an error often means that the counts on the screen are outdated. @type {(failure: Failure) => never} */
-function reloadAndFail(failure) {
-  page.refresh(true);
-  throw failure;
-}
-
 /** Names the queues that messages go back to, each with its count. @param {{ source?: string | null, messages: number }[]} sources */
 export const withCounts = (sources) => sources.map(({ source, messages }) => `${source} (${count(messages)})`).join(", ");
 
@@ -178,20 +178,21 @@ export const withCounts = (sources) => sources.map(({ source, messages }) => `${
  */
 export const handle = (verb, queue, n, selection, sources) => ask({
   title: say(verb == "delete" ? w.deleteFrom : sources ? w.moveBackTo : w.moveFrom, { n, name: queue.name, sources }),
+  expect: "selection",
   body: () => html`${verb == "move" ? field(sources ? w.otherQueue : w.toQueue, "destination", { required: !sources }) : ""}
     ${verb == "move" && !selection.sequences ? field(w.atMost, "rate", { value: 50, min: 1, max: 500 }) : ""}`,
   submit: say(verb == "move" ? w.moveMessages : w.deleteMessages, { n }),
   danger: verb == "delete",
   confirm: verb == "delete" && n > 1 ? queue.name : undefined,
-  run: async ({ destination, rate }) => {
+  run: async ({ destination, rate }, { post }) => {
     const { done, skipped, operation } = /** @type {Api.Handled} */ (await post(path`/queues/${queue.account}/${queue.name}/messages/${verb}`,
-      { ...selection, destination: destination || undefined, rate: +rate || undefined }).catch(reloadAndFail));
+      { ...selection, destination: destination || undefined, rate: +rate || undefined }));
 
-    const left = [...new Set(skipped.map(({ reason }) => w.skipped[reason]))].join(", ");
-    if (skipped.length && !done) throw { message: say(w.handled, { done, n, left }) };
-    if (!operation) return say(w.handled, { done, n, left: left || null });
+    const result = outcome({ done, skipped, total: n });
+    if (skipped.length && !done) throw { message: result };
+    if (!operation) return result;
 
     if (selection.state) Object.assign(lastOperation, { operation, place: location.pathname });
-    return operation.state == "running" ? w.started : say(w.handled, { done: operation.done, n: operation.total });
+    return operation.state == "running" ? w.started : outcome(operation);
   },
 });

@@ -1,15 +1,16 @@
 // The dialogs that create, edit and remove a subscription.
 import { html } from "../lit/lit-html.js";
-import { call, path, post, withQuery } from "../page.js";
-import { area, ask, check, edited, field, select } from "./dialog.js";
+import { path, read, withQuery } from "../page.js";
+import { ask } from "./dialog.js";
+import { check, field, jsonArea, select } from "./forms/fields.js";
 import { say, w } from "./words.js";
 
 /** A new dead-letter queue gets the longest retention that SQS allows. */
 const DEAD_LETTER_ATTRIBUTES = { MessageRetentionPeriod: "1209600" };
 const SUGGEST_AFTER_MILLIS = 120;
 
-/** @type {(account: string, action: string, input: object) => Promise<never>} */
-export function sns(account, action, input) {
+/** @type {(post: Post, account: string, action: string, input: object) => Promise<never>} */
+export function sns(post, account, action, input) {
   return post(path`/tenants/${account}/sns/${action}`, input);
 }
 
@@ -31,7 +32,7 @@ function queueArn(topic, queue) {
 
 /** @type {(topic: Api.Topic, like: string) => Promise<Api.QueueSuggestions>} */
 function similarQueues(topic, like) {
-  return call("GET", withQuery(path`/topics/${topic.account}/${topic.name}/queues`, { like }));
+  return read(withQuery(path`/topics/${topic.account}/${topic.name}/queues`, { like }));
 }
 
 let suggesting = 0;
@@ -56,7 +57,7 @@ function queueField(topic, label, name, { value = "", required }) {
 
 /** @type {(topic: Api.Topic, before: Values, isAlwaysRaw?: boolean) => View} */
 function settingFields(topic, before, isAlwaysRaw) {
-  return html`${area(w.filterPolicy, "filter", before.filter)}
+  return html`${jsonArea(w.filterPolicy, "filter", before.filter)}
     ${select(w.filterScope, "scope", Object.entries(w.scopeChoices), before.scope)}
     ${isAlwaysRaw ? "" : check(w.rawDelivery, "raw", !!before.raw)}
     ${queueField(topic, w.deadLetterQueue, "dlq", { value: before.dlq })}
@@ -87,31 +88,32 @@ function changedAttributes(topic, typed, before) {
     ["RawMessageDelivery", `${!!typed.raw}`, "raw"],
     ["RedrivePolicy", typed.dlq && JSON.stringify({ deadLetterTargetArn: queueArn(topic, typed.dlq) }), "dlq"],
   ];
-  return all.filter(([, , name]) => edited(typed[name], before[name]) != before[name]);
+  return all.filter(([, , name]) => typed[name] != before[name]);
 }
 
 /**
  * Prepares a call that names queues. SNS accepts any name, so a missing queue is rejected here, or created if the user chose that.
+ * @param {Post} prepare
  * @param {Api.Topic} topic
  * @param {string} action
  * @param {Values} input
  * @param {{ queue?: string, dlq: string, create: string }} named
  */
-async function requireQueues(topic, action, input, { queue, dlq, create }) {
+async function requireQueues(prepare, topic, action, input, { queue, dlq, create }) {
   const missing = [];
   for (const name of new Set([queue, dlq])) {
     if (!name) continue;
     const { exists, names } = await similarQueues(topic, name);
     if (exists) continue;
-    if (!create) throw { message: say(w.noQueueNamed, { name, near: names[0] }) };
+    if (!create) throw { message: say(w.noQueueNamed, { name, near: names[0] }), field: name == dlq ? "dlq" : "to" };
     missing.push(name);
   }
 
   // Validate with a dry run first, so that a rejected call leaves no new queue behind.
-  if (missing.length) await sns(topic.account, "DryRun", { Call: action, Input: `${new URLSearchParams(input)}` });
+  if (missing.length) await sns(prepare, topic.account, "DryRun", { Call: action, Input: `${new URLSearchParams(input)}` });
   for (const name of missing) {
     const Attributes = { ...(name == dlq && DEAD_LETTER_ATTRIBUTES), ...(name.endsWith(".fifo") && { FifoQueue: "true" }) };
-    await post(path`/tenants/${topic.account}/sqs/CreateQueue`, { QueueName: name, Attributes });
+    await prepare(path`/tenants/${topic.account}/sqs/CreateQueue`, { QueueName: name, Attributes });
   }
 }
 
@@ -133,7 +135,7 @@ function webhookFields(typed) {
   const isPlain = isPlainWebhook(typed);
   return html`${select(w.webhookKind, "kind", Object.entries(w.webhookKinds))}
     <p class="faint">${isPlain ? w.webhookKindHints.plain : w.webhookKindHints.sns}</p>
-    ${isPlain ? field(w.webhookSecret, "secret") : ""}`;
+    ${isPlain ? field(w.webhookSecret, "secret", { isVerbatim: true }) : ""}`;
 }
 
 /** @type {(topic: Api.Topic) => void} */
@@ -141,11 +143,12 @@ export function subscribe(topic) {
   const before = settingsOf();
   ask({
     title: say(w.subscribeTo, topic),
+    expect: "creates",
     body: (typed) => html`${queueField(topic, w.queueOrUrl, "to", { required: true })}
       ${schemeOf(typed) ? webhookFields(typed) : ""}${settingFields(topic, before, isPlainWebhook(typed))}`,
     submit: w.subscribe,
-    async run(typed) {
-      const to = typed.to.trim();
+    async run(typed, { post, prepare }) {
+      const to = typed.to;
       const scheme = schemeOf(typed);
       const attributes = changedAttributes(topic, { ...before, ...typed }, before);
       const input = {
@@ -154,9 +157,9 @@ export function subscribe(topic) {
         Endpoint: scheme ? to : queueArn(topic, to),
         ...attributeEntries(attributes),
       };
-      await requireQueues(topic, "Subscribe", input, { queue: scheme ? "" : to, dlq: typed.dlq, create: typed.create });
+      await requireQueues(prepare, topic, "Subscribe", input, { queue: scheme ? "" : to, dlq: typed.dlq, create: typed.create });
 
-      if (!isPlainWebhook(typed)) return sns(topic.account, "Subscribe", input);
+      if (!isPlainWebhook(typed)) return sns(post, topic.account, "Subscribe", input);
       const webhook = { url: to, secret: typed.secret, attributes: Object.fromEntries(attributes) };
       return post(path`/topics/${topic.account}/${topic.name}/webhooks`, webhook);
     },
@@ -168,16 +171,17 @@ export function editSubscription(topic, subscription) {
   const before = settingsOf(subscription);
   ask({
     title: say(w.editSubscription, subscription),
+    expect: "edits",
     body: () => settingFields(topic, before),
     submit: w.save,
-    async run(typed) {
+    async run(typed, { post, prepare }) {
       const changed = changedAttributes(topic, typed, before);
       // Saving without a change may still be meant to create the queues.
       const attributes = changed.length ? changed : [["RawMessageDelivery", `${subscription.raw}`]];
       const input = { SubscriptionArn: `${subscription.arn}`, ...attributeEntries(attributes) };
       const queue = typed.create && subscription.protocol == "sqs" ? `${subscription.queue}` : "";
-      await requireQueues(topic, "SetSubscriptionAttributes", input, { queue, dlq: typed.dlq, create: typed.create });
-      return sns(topic.account, "SetSubscriptionAttributes", input);
+      await requireQueues(prepare, topic, "SetSubscriptionAttributes", input, { queue, dlq: typed.dlq, create: typed.create });
+      return sns(post, topic.account, "SetSubscriptionAttributes", input);
     },
   });
 }
@@ -186,9 +190,10 @@ export function editSubscription(topic, subscription) {
 export function unsubscribe(topic, { arn, target, type }) {
   ask({
     title: say(w.unsubscribe, { name: target }),
+    expect: "selection",
     body: () => html`<p>${type == "webhook" ? w.unsubscribeWebhook : w.unsubscribeQueue}</p>`,
     danger: true,
     submit: w.remove,
-    run: () => sns(topic.account, "Unsubscribe", { SubscriptionArn: arn }),
+    run: (_, { post }) => sns(post, topic.account, "Unsubscribe", { SubscriptionArn: arn }),
   });
 }

@@ -1,18 +1,20 @@
 // The dialogs that create and delete a topic, publish a message, and test a message against the subscriptions.
 import { html } from "../lit/lit-html.js";
-import { go, link, may, page, path, post } from "../page.js";
+import { go, link, may, page, path } from "../page.js";
 import { action, button, menu } from "./controls.js";
 import { verdicts } from "./deliveries.js";
-import { accountField, area, ask, attributeFields, attributesOf, field } from "./dialog.js";
+import { ask } from "./dialog.js";
+import { accountField, area, attributeFields, attributesOf, field } from "./forms/fields.js";
 import { attributeEntries, sns, subscribe } from "./subscription-actions.js";
 import { say, w } from "./words.js";
 
 export function createTopic() {
   ask({
     title: w.newTopic,
+    expect: "creates",
     body: () => html`${accountField()}${field(w.name, "Name", { required: true })}<p class="faint">${w.fifoHint}</p>`,
     submit: w.create,
-    run: ({ account, Name }) => sns(account, "CreateTopic", { Name, ...attributeEntries(Name.endsWith(".fifo") ? [["FifoTopic", "true"]] : []) }),
+    run: ({ account, Name }, { post }) => sns(post, account, "CreateTopic", { Name, ...attributeEntries(Name.endsWith(".fifo") ? [["FifoTopic", "true"]] : []) }),
   });
 }
 
@@ -20,10 +22,11 @@ export function createTopic() {
 function deleteTopic(topic) {
   ask({
     title: say(w.deleteNamed, topic),
+    expect: "selection",
     confirm: topic.name,
     submit: w.delete,
-    async run() {
-      await sns(topic.account, "DeleteTopic", { TopicArn: topic.arn });
+    async run(_, { post }) {
+      await sns(post, topic.account, "DeleteTopic", { TopicArn: topic.arn });
       if (page.params[1]) go(link("topics", []), true);
     },
   });
@@ -55,9 +58,10 @@ function publish(topic) {
   const fifoFields = html`<div class="row">${field(w.group, "group", { required: true })}${field(w.deduplicationId, "deduplication")}</div>`;
   ask({
     title: say(w.publishTo, topic),
+    expect: "creates",
     body: (typed) => html`${area(w.body, "body", "", true)}${attributeFields(typed)}${topic.type == "fifo" ? fifoFields : ""}`,
     submit: w.publish,
-    run: (typed) => sns(topic.account, "Publish", {
+    run: (typed, { post }) => sns(post, topic.account, "Publish", {
       TopicArn: topic.arn,
       Message: typed.body,
       MessageGroupId: typed.group,
@@ -72,13 +76,14 @@ function publish(topic) {
 function tryMessage(topic) {
   ask({
     title: w.tryMessage,
+    expect: "reads",
     body: (typed) => html`<p class="soft">${w.tryHint}</p>${area(w.body, "body")}${attributeFields(typed)}`,
     submit: w.try,
     staysOpen: true,
-    async run(typed) {
+    async run(typed, { prepare }) {
       const attributes = Object.fromEntries(attributesOf(typed).map(({ name, ...rest }) => [name, rest]));
       /** @type {Api.Matches} */
-      const matches = await post(path`/topics/${topic.account}/${topic.name}/match`, { body: typed.body || "{}", attributes });
+      const matches = await prepare(path`/topics/${topic.account}/${topic.name}/match`, { body: typed.body || "{}", attributes });
       return verdicts(matches.subscriptions);
     },
   });

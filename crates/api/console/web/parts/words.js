@@ -120,7 +120,25 @@ export const sentence = (template, values) => template.split("*").map((part, i) 
 /** Returns the translation of a server code, or else the code itself. @type {(words: Record<string, string>, code?: string | null) => string} */
 export const word = (words, code) => (code && Object.hasOwn(words, code) ? words[code] : (code ?? "–"));
 
-/** Describes why a call failed. The server's hint is omitted, because it is meant for API clients. @type {(failure: Failure) => string} */
-export const reason = ({ code, role, reads_bodies, message, cause }) => reads_bodies ? w.needsBodies
-  : role ? say(w.needsRole, { role: w.roles[role] })
-  : code in w.errors ? word(w.errors, code) : visible([message, cause].filter(Boolean).join(": ").replace(/^./, (first) => first.toUpperCase()).replace(/\.?$/, "."));
+/** Returns the server's own sentence. A message that starts in lower case names only what failed, and the cause completes it. @param {Fault} fault */
+function serverSentence({ message = "", cause }) {
+  const parts = /^\p{Lu}|\.$/u.test(message) ? [message] : [message, cause];
+  const joined = parts.filter(Boolean).join(": ").replace(/^jobs\[0\]: /, "");
+  return visible(joined.replace(/^\p{Ll}+(?=[ :]|$)/u, (first) => first[0].toUpperCase() + first.slice(1)).replace(/\.?$/, "."));
+}
+
+/** Describes why a call failed, in one sentence. The server's hint is omitted, because it is meant for API clients. @type {(fault: Fault) => string} */
+export function reason(fault) {
+  const { code, rule, role, reads_bodies, values } = fault;
+  if (reads_bodies) return w.needsBodies;
+  if (role) return say(w.needsRole, { role: w.roles[role] });
+
+  // These codes cover many errors, so the server's English is more exact than the console's.
+  const isGeneral = language == "en" && !rule && ["not_found", "job_conflict", "too_late"].includes(`${code}`);
+  const key = [rule, code].find((name) => name && Object.hasOwn(w.errors, name));
+  if (!key || isGeneral) return serverSentence(fault);
+  return say(word(w.errors, key), { ...values, detail: language == "en" ? values?.detail : null });
+}
+
+/** Describes why a write failed. Without a response, the write may have succeeded. @type {(fault: Fault) => string} */
+export const actionFailure = (fault) => (fault.code == "no_answer" ? w.maybeDone : reason(fault));

@@ -1,8 +1,9 @@
 import { html } from "../lit/lit-html.js";
-import { call, link, may, path, post } from "../page.js";
+import { link, may, path } from "../page.js";
 import { keyTable, newKey, showToCopy } from "../parts/access-keys.js";
 import { action, chip, empty, flagged, menu } from "../parts/controls.js";
-import { accountField, ask, check, field, select, tell } from "../parts/dialog.js";
+import { ask, tell } from "../parts/dialog.js";
+import { accountField, check, field, select } from "../parts/forms/fields.js";
 import { FIRST_ACCOUNT } from "../parts/first-steps.js";
 import { DROPPED } from "../parts/messages.js";
 import { table, unseen } from "../parts/table.js";
@@ -17,39 +18,42 @@ const manage = (label, run, kind = "act") => action(label, run, kind, "admin");
 const changes = ({ account, name, quotas, suspended }) => [
   [`${w.changeLimits}…`, () => ask({
     title: `${w.changeLimits}: ${name}`,
+    expect: "edits",
     body: () => LIMITS.map((limit) => field(w.limits[limit], limit, { value: quotas[limit] ?? "", max: 2 ** 53 })),
     submit: w.save,
-    run: (typed) => call("PATCH", path`/tenants/${account}`, { quotas: Object.fromEntries(LIMITS.map((limit) => [limit, typed[limit] ? +typed[limit] : null])) }),
+    run: (typed, { write }) => write("PATCH", path`/tenants/${account}`, { quotas: Object.fromEntries(LIMITS.map((limit) => [limit, typed[limit] ? +typed[limit] : null])) }),
   })],
   [`${suspended ? w.resume : w.suspend}…`, () => ask({
     title: `${suspended ? w.resume : w.suspend}: ${name}`,
+    expect: { suspended },
     submit: suspended ? w.resume : w.suspend,
     danger: !suspended,
-    run: () => call("PATCH", path`/tenants/${account}`, { suspended: !suspended }),
+    run: (_, { write }) => write("PATCH", path`/tenants/${account}`, { suspended: !suspended }),
   })],
 ];
 
 /** @param {IdentityViews} [identity] */
 const newOperator = (identity) => ask({
   title: w.newOperator,
+  expect: "creates",
   body: (typed) => html`${field(w.name, "name", { required: true })}${select(w.role, "role", Object.entries(w.roles))}
     ${typed.role == "admin" || typed.role == "backup" ? "" : accountField()}${check(w.readsBodies, "reads")}${identity?.claimFields(typed)}
     ${field(w.validDays, "days", { min: 1, max: 3650 })}`,
   submit: w.create,
-  run: async ({ name, role, account, reads, issuer, claim, days }) => {
+  run: async ({ name, role, account, reads, issuer, claim, days }, { post }) => {
     const { token } = await post("/operators", {
       name, role, tenants: account ? [account] : [], reads_bodies: !!reads,
-      ...(issuer && { issuer, claim: claim.trim() }),
+      ...(issuer && { issuer, claim }),
       ...(days && { expires_in_seconds: +days * 86400 }),
     });
     if (token) showToCopy(w.token, token);
   },
 });
 
-/** Removes an operator, and shows the credentials that were created through it. @param {string} name */
-async function removeOperator(name) {
+/** Removes an operator, and shows the credentials that were created through it. @type {(write: Write, name: string) => Promise<void>} */
+async function removeOperator(write, name) {
   /** @type {Api.RemovedOperator} */
-  const { credentials } = await call("DELETE", path`/operators/${name}`);
+  const { credentials } = await write("DELETE", path`/operators/${name}`);
   if (!credentials.length) return;
   const kinds = { operator: w.roles.operator, key: w.accessKey, role: w.role };
   tell(name, html`<p>${w.createdThrough}</p>${table(name, credentials, [
@@ -62,9 +66,10 @@ async function removeOperator(name) {
 export function newAccount(next) {
   ask({
     title: w.newAccount,
+    expect: "creates",
     body: () => html`${field(w.name, "name", { required: true })}${field(w.accountNumber, "account")}<p class="faint">${w.accountNumberHint}</p>`,
     submit: w.create,
-    run: ({ name, account }) => post("/tenants", { name, account: account.trim() || undefined }).then(next),
+    run: ({ name, account }, { post }) => post("/tenants", { name, account: account || undefined }).then(next),
   });
 }
 
@@ -116,7 +121,7 @@ export const accounts = {
       [w.expires, ({ expires, expired }) => (expired ? flagged("warning", w.expired) : time(expires)), "w3"],
       [w.lastSeen, ({ last_seen }) => time(last_seen), "w3"],
       [unseen(w.actions), ({ name }) => manage(`${w.remove}…`, () => ask({
-        title: `${w.remove}: ${name}`, confirm: name, submit: w.remove, run: () => removeOperator(name),
+        title: `${w.remove}: ${name}`, expect: "selection", confirm: name, submit: w.remove, run: (_, { write }) => removeOperator(write, name),
       })), "n"],
     ])}` : ""}`,
 };

@@ -1,5 +1,5 @@
 import { html } from "../lit/lit-html.js";
-import { link, path, post } from "../page.js";
+import { link, path } from "../page.js";
 import { action, flagged, section } from "../parts/controls.js";
 import { ask } from "../parts/dialog.js";
 import { table, unseen } from "../parts/table.js";
@@ -22,7 +22,7 @@ export const operationTable = (operations) => table(w.operations, operations, [
     say(w.operationStates[operation.state], { ...operation, seconds: operation.seconds_left })), "wrap"],
   [w.time, ({ started }) => time(started), "w3 soft"],
   [unseen(w.actions), ({ id, state, account, queue, topic }) => state == "running"
-    ? action(w.stop, () => ask({ title: `${w.stop}: ${topic ?? (queue || account)}`, submit: w.stop, run: () => post(path`/operations/${id}/cancel`) }), "act") : "", "n"],
+    ? action(w.stop, () => ask({ title: `${w.stop}: ${topic ?? (queue || account)}`, expect: "selection", submit: w.stop, run: (_, { post }) => post(path`/operations/${id}/cancel`) }), "act") : "", "n"],
 ]);
 
 /** @type {(note: Api.AuditNote) => View} */

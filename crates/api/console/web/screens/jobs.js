@@ -1,5 +1,5 @@
 import { html } from "../lit/lit-html.js";
-import { call, link, may, page, path } from "../page.js";
+import { link, may, page, path } from "../page.js";
 import { action, chip, empty, flagged, narrow, pager, search, section, tabs } from "../parts/controls.js";
 import { ask } from "../parts/dialog.js";
 import { bulkActions, replayGroup, watchedOperations } from "../parts/jobs/bulk.js";
@@ -69,7 +69,7 @@ async function loadList(get, query, max_age) {
 function groupTools(group) {
   const { account, tenant, queue, kind, payload_version, replaying } = group;
   const members = link("jobs", [], { tenant: tenant ?? account, queue, state: "quarantined", reason: errorOf(group), kind, payload_version });
-  const stop = () => ask({ title: `${w.stopReplay}: ${queue}`, submit: w.stop, run: () => call("DELETE", path`/tenants/${account}/quarantine/${queue}/replay`) });
+  const stop = () => ask({ title: `${w.stopReplay}: ${queue}`, expect: "selection", submit: w.stop, run: (_, { write }) => write("DELETE", path`/tenants/${account}/quarantine/${queue}/replay`) });
   const replay = replaying
     ? html`${say(w.progress, { done: replaying.replayed, total: replaying.to_replay })} ${action(w.stop, stop, "act")}`
     : group.replay && action(`${w.replay}…`, () => replayGroup(group), "act");

@@ -1,9 +1,10 @@
 import { html } from "../lit/lit-html.js";
-import { go, link, path, post } from "../page.js";
+import { go, link, path } from "../page.js";
 import { newKey } from "../parts/access-keys.js";
 import { spark } from "../parts/chart.js";
 import { action, button, chip, empty, narrow, pager, search, section, sums, tabs } from "../parts/controls.js";
-import { accountField, ask, field } from "../parts/dialog.js";
+import { ask } from "../parts/dialog.js";
+import { accountField, field } from "../parts/forms/fields.js";
 import { attention, outlook } from "../parts/findings.js";
 import { needsAccount } from "../parts/first-steps.js";
 import { table } from "../parts/table.js";
@@ -14,9 +15,10 @@ const PAGE = 50;
 
 const create = () => ask({
   title: w.newQueue,
+  expect: "creates",
   body: () => html`${accountField()}${field(w.name, "name", { required: true })}<p class="faint">${w.fifoHint}</p>`,
   submit: w.create,
-  run: async ({ account, name }) => {
+  run: async ({ account, name }, { post }) => {
     await post(path`/tenants/${account}/sqs/CreateQueue`, { QueueName: name, Attributes: name.endsWith(".fifo") ? { FifoQueue: "true" } : {} });
     go(link("queues", [account, name]));
   },

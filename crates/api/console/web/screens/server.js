@@ -1,5 +1,5 @@
 import { html } from "../lit/lit-html.js";
-import { may, post } from "../page.js";
+import { may } from "../page.js";
 import { action, flagged, search, section } from "../parts/controls.js";
 import { ask } from "../parts/dialog.js";
 import { attention } from "../parts/findings.js";
@@ -12,11 +12,11 @@ const watched = (node, code, shown) => (node.findings.some((found) => found.star
 /** @type {(node: Api.ServerNode) => View} */
 const tools = ({ id, address, can_lead, can_stop, is_self, status }) => html`<span class="row tools">
   ${can_lead ? action(`${w.handOver}…`, () => ask({
-    title: say(w.handOverTo, { address }), submit: w.handOver, run: () => post("api/cluster/transfer", { node: id }),
+    title: say(w.handOverTo, { address }), expect: "selection", submit: w.handOver, run: (_, { post }) => post("api/cluster/transfer", { node: id }),
   }), "act", "admin") : ""}
   ${is_self && status != "drained" ? action(`${w.drain}…`, () => ask({
     title: `${w.drain}: ${address}`, body: () => html`<p>${w.drainHint}</p>${can_stop === false ? html`<p>${flagged("warning", w.drainEndsMajority)}</p>` : ""}`,
-    confirm: id, submit: w.drain, run: () => post("api/drain"),
+    confirm: id, expect: "selection", submit: w.drain, run: (_, { post }) => post("api/drain"),
   }), "act", "admin") : ""}</span>`;
 
 /** @type {ScreenOf<{ info: Api.ServerInfo, findings: Api.FindingList, config?: Api.Config, list?: Api.PartitionList }>} */

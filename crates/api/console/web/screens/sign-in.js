@@ -1,5 +1,5 @@
 import { html } from "../lit/lit-html.js";
-import { call, page, post, root } from "../page.js";
+import { page, read, root, send } from "../page.js";
 import { button, notify } from "../parts/controls.js";
 import { reason, say, w } from "../parts/words.js";
 
@@ -12,7 +12,7 @@ const provider = () => import("../parts/identity/provider.js");
 /** @type {(event: SubmitEvent & On<HTMLFormElement>) => Promise<void>} */
 const submit = async (event) => {
   event.preventDefault();
-  refusal = await post("/session", { token: event.currentTarget.token.value.trim() })
+  refusal = await send("POST", "/session", { token: event.currentTarget.token.value.trim() })
     .then(() => "", (failure) => (failure.status == 401 ? w.wrongToken : reason(failure)));
   page.refresh();
 };
@@ -26,7 +26,7 @@ async function leaveFor(issuer) {
 /** Loads the issuers without delaying the token form. After a failure, the next draw tries again. */
 async function listIssuers() {
   issuers = [];
-  issuers = await call("GET", "/session/issuers").then((answer) => answer.issuers, () => undefined);
+  issuers = await read("/session/issuers").then((answer) => answer.issuers, () => undefined);
   if (issuers?.length) page.draw();
 }
 
@@ -38,7 +38,7 @@ export async function finishSignIn() {
 
   refusal = await provider().then(({ finish }) => finish(answer), reason);
   // A user who is still signed in sees no sign-in form, so show the error as a notice.
-  if (refusal && await call("GET", "/session").catch(() => undefined)) {
+  if (refusal && await read("/session").catch(() => undefined)) {
     notify(refusal);
     refusal = "";
   }

@@ -1,5 +1,6 @@
 import accounts from "./ru/accounts.js";
 import common from "./ru/common.js";
+import errors from "./ru/errors.js";
 import findings from "./ru/findings.js";
 import jobs from "./ru/jobs.js";
 import messages from "./ru/messages.js";
@@ -8,4 +9,4 @@ import server from "./ru/server.js";
 import topics from "./ru/topics.js";
 
 /** @type {Words} */
-export default { ...accounts, ...common, ...findings, ...jobs, ...messages, ...queues, ...server, ...topics };
+export default { ...accounts, ...common, ...errors, ...findings, ...jobs, ...messages, ...queues, ...server, ...topics };

@@ -64,7 +64,7 @@ visit("a quarantined job shows its input and error as text, and is replayed alon
   await page.push("Submit a copy…");
   await page.field("Job ID").fill("<b>copy</b>");
   await page.push("Submit");
-  await page.sees(/<b>copy<\/b>.*letters, digits/, page.dialog.getByRole("alert"));
+  await page.sees(/job ID has .* letters, digits/, page.dialog.getByRole("alert"));
   await assertGoodDialog(page);
   await page.field("Job ID").fill("copy");
   await page.submit("Submit");

@@ -148,7 +148,7 @@ visit("settings change, a refusal stays in its dialog, and a queue is paused, pu
   await page.sees("Messages older than 2 h will be deleted.", page.dialog);
   await page.field("Visibility timeout (s)").fill("99999");
   await page.push("Save");
-  await page.sees(/VisibilityTimeout/, page.dialog.getByRole("alert"));
+  await page.sees(/whole number from 0 to 43\s200/, page.dialog.getByRole("alert"));
   assert.equal(await page.field("Retention period (s)").inputValue(), "7200");
   assert.equal((await attributes("tuned")).MessageRetentionPeriod, "345600");
   await assertGoodDialog(page);

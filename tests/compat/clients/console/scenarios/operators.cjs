@@ -253,6 +253,8 @@ visit("a crash of the server loses neither the session nor what was typed", asyn
   await status("live");
   await page.field("Body").press("End");
   await page.keyboard.type(" thought");
+  await page.push("Send", page.dialog);
+  await page.sees("could act a second time", page.dialog);
   await page.submit("Send");
   const { messages } = await api.call("GET", `${ORDERS}/messages?reveal=true`);
   assert.deepEqual(messages.slice(before).map(({ body }) => body), ["half a thought"]);

@@ -1,6 +1,6 @@
 // Sign-in through an identity provider: the redirect and the return. The server checks the state, the nonce and the ID
 // token.
-import { post, root } from "../../page.js";
+import { root, send } from "../../page.js";
 import { reason, w } from "../words.js";
 
 /** The `sessionStorage` key of the sign-in that this tab has started. */
@@ -8,7 +8,7 @@ const BEGUN = "holdfast.sign-in";
 
 /** Redirects the browser to the provider, or returns an error message. @type {(issuer: string) => Promise<string>} */
 export function begin(issuer) {
-  return post("/session/sign-in", { issuer }).then(({ url }) => {
+  return send("POST", "/session/sign-in", { issuer }).then(({ url }) => {
     try {
       sessionStorage[BEGUN] = JSON.stringify({ state: new URL(url).searchParams.get("state"), from: location.href });
     } catch {
@@ -26,7 +26,7 @@ export function begin(issuer) {
 export async function finish(answer) {
   const { code, state = "", iss, error, error_description } = Object.fromEntries(answer);
   const ownState = returnToPage();
-  if (!answer.has("error")) return post("/session/sign-in/finish", { code, state, iss }).then(() => "", explain);
+  if (!answer.has("error")) return send("POST", "/session/sign-in/finish", { code, state, iss }).then(() => "", explain);
   // Any link can carry an error, so the error's text is shown only if its state matches this tab's own request.
   return ownState === state ? explain({ status: 0, code: "", message: error, cause: error_description }) : w.signInFailed;
 }

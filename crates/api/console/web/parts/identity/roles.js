@@ -1,10 +1,11 @@
 // The parts of the accounts screen that need an issuer: the roles that workloads assume, and operators who sign in with
 // a claim.
 import { html } from "../../lit/lit-html.js";
-import { call, page, path, post, set, withQuery } from "../../page.js";
+import { page, path, set, withQuery } from "../../page.js";
 import { parseScopes, scopesField, scopesOf, showToCopy, withRegion } from "../access-keys.js";
 import { action, button } from "../controls.js";
-import { area, ask, field, select } from "../dialog.js";
+import { ask } from "../dialog.js";
+import { area, field, select } from "../forms/fields.js";
 import { table, unseen } from "../table.js";
 import { count, reason, text, w } from "../words.js";
 
@@ -58,11 +59,12 @@ function roleTable(roles) {
 function newRole({ account, name: tenant }, issuers) {
   ask({
     title: `${w.newRole}: ${tenant}`,
+    expect: "creates",
     body: () => html`${field(w.name, "name", { required: true })}${select(w.issuer, "issuer", issuers)}
       ${area(w.subjects, "subjects", "", true)}<p class="faint">${w.subjectsHint}</p>
       ${scopesField()}${field(w.sessionMinutes, "minutes", { value: 720, min: 15, max: 720, required: true })}`,
     submit: w.create,
-    async run({ name, issuer, subjects, scopes, minutes }) {
+    async run({ name, issuer, subjects, scopes, minutes }, { post }) {
       showVariables(await post(withQuery(path`/tenants/${account}/roles`, { host: location.host }), {
         name,
         issuer,
@@ -88,9 +90,10 @@ function showVariables({ arn, endpoint, region }) {
 function remove({ account, name }) {
   ask({
     title: `${w.delete}: ${name}`,
+    expect: "selection",
     body: () => html`<p>${w.deleteRoleHint}</p>`,
     confirm: name,
     submit: w.delete,
-    run: () => call("DELETE", path`/tenants/${account}/roles/${name}`),
+    run: (_, { write }) => write("DELETE", path`/tenants/${account}/roles/${name}`),
   });
 }

@@ -1,6 +1,6 @@
 // The queues that an action on jobs will touch, for its dialog.
 import { html } from "../../lit/lit-html.js";
-import { call, withQuery } from "../../page.js";
+import { read, withQuery } from "../../page.js";
 import { table } from "../table.js";
 import { count, say, w } from "../words.js";
 import { readParts } from "./parts.js";
@@ -44,7 +44,7 @@ export async function readChildQueues(action, jobs) {
     const ids = jobs.filter((job) => job.account == account && job.queue == queue).map((job) => job.id);
     while (ids.length) {
       const query = { action, tenant: account, queue, ids: ids.splice(0, QUERY_IDS_MAX).join(",") };
-      const matches = /** @type {Api.JobMatches | null} */ (await call("GET", withQuery("/job-matches", query)).catch(() => null));
+      const matches = /** @type {Api.JobMatches | null} */ (await read(withQuery("/job-matches", query)).catch(() => null));
       if (!matches) return null;
       accounts.push(...matches.accounts);
     }

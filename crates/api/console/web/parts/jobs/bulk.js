@@ -1,8 +1,9 @@
 // Actions on many jobs. They run on the server, as one operation per account.
 import { html } from "../../lit/lit-html.js";
-import { call, page, path, post, withQuery } from "../../page.js";
+import { page, path, read, withQuery } from "../../page.js";
 import { action, notify } from "../controls.js";
-import { ask, check, field } from "../dialog.js";
+import { ask } from "../dialog.js";
+import { check, field } from "../forms/fields.js";
 import { say, w } from "../words.js";
 import { affectedTable, byQueue, childQueues, childrenWarning, matchesByQueue, readChildQueues } from "./affected.js";
 import { isDestructive, reporting } from "./forms.js";
@@ -55,15 +56,15 @@ async function planRows(verb, rows) {
  * @type {(verb: Api.JobAction, query: Query) => Promise<Plan>}
  */
 async function planMatches(verb, query) {
-  const matches = /** @type {Api.JobMatches} */ (await call("GET", withQuery("/job-matches", { ...query, action: verb })));
+  const matches = /** @type {Api.JobMatches} */ (await read(withQuery("/job-matches", { ...query, action: verb })));
   const given = Object.fromEntries(Object.entries(query).filter(([, value]) => value));
   const filter = { ...given, tenant: undefined, payload_version: query.payload_version ? Number(query.payload_version) : undefined };
   const requests = new Map(matches.accounts.map(({ account, until }) => [account, { filter, until }]));
   return { count: matches.count, queues: matchesByQueue(matches), children: childQueues(matches.accounts), requests, group: given.group };
 }
 
-/** Starts the action, and returns a result notice if it has already completed. @type {(verb: Api.JobAction, plan: Plan, rate?: string) => Promise<string>} */
-async function start(verb, { count, requests }, rate) {
+/** Starts the action, and returns a result notice if it has already completed. @type {(post: Post, verb: Api.JobAction, plan: Plan, rate?: string) => Promise<string>} */
+async function start(post, verb, { count, requests }, rate) {
   let done = 0;
   let isCompleted = true;
 
@@ -100,11 +101,12 @@ function confirm(verb, plan, clear) {
       ${danger ? childrenWarning(plan.children) : ""}
       <p class="soft">${w.jobEffects[verb]} ${w.laterJobsStay} ${verb == "replay" && isByFilter ? w.unwantedStay : ""}</p>
       ${danger ? "" : rateField()}`,
+    expect: "selection",
     submit: title,
     dismiss: danger ? w.keepJobs : undefined,
     danger,
-    async run({ rate }) {
-      const result = await start(verb, plan, rate);
+    async run({ rate }, { post }) {
+      const result = await start(post, verb, plan, rate);
       clear();
       return result;
     },
@@ -133,9 +135,10 @@ export async function replayGroup(group) {
     title: say(w.manyJobs.replay, group),
     body: (typed) => html`<p class="soft">${w.jobEffects.replay} ${w.laterJobsStay} ${w.unwantedStay}</p>${others && check(others, "all")}
       ${affectedTable(all && typed.all ? all.queues : [group])}${rateField({ value: 50, required: true })}`,
+    expect: "selection",
     submit: others ? w.replay : say(w.manyJobs.replay, group),
-    run(typed) {
-      if (all && typed.all) return start("replay", all, typed.rate);
+    run(typed, { post }) {
+      if (all && typed.all) return start(post, "replay", all, typed.rate);
       return post(path`/tenants/${group.account}/quarantine/${group.queue}/replay`, { ...group.replay, rate: Number(typed.rate) });
     },
   });

@@ -1,8 +1,9 @@
 // Dialogs for a single job. The input is always sent as text, because parsing JSON would round long numbers.
 import { html } from "../../lit/lit-html.js";
-import { call, go, link, page, path, post } from "../../page.js";
+import { go, link, page, path, read } from "../../page.js";
 import { notify } from "../controls.js";
-import { accountField, area, ask, check, edited, field } from "../dialog.js";
+import { ask } from "../dialog.js";
+import { accountField, area, check, field, isJson } from "../forms/fields.js";
 import { reason, say, w } from "../words.js";
 import { affectedTable, byQueue, readChildren } from "./affected.js";
 import { addressOf } from "./parts.js";
@@ -11,16 +12,6 @@ import { summaryOf } from "./summary.js";
 /** Returns a click handler that shows a notice if `prepare` fails. @param {() => Promise<void>} prepare */
 export function reporting(prepare) {
   return () => prepare().catch((failure) => notify(reason(failure)));
-}
-
-/** @param {string} source */
-export function isJson(source) {
-  try {
-    JSON.parse(source);
-    return true;
-  } catch {
-    return false;
-  }
 }
 
 /** Returns whether an edit turned JSON into invalid JSON, which is usually a typo. @type {(typed: Values, original: string) => boolean} */
@@ -35,8 +26,8 @@ export function inputField(typed, original = "{}") {
 
 /** @param {Values} typed */
 export function inputOf(typed, original = "{}") {
-  if (breaksJson(typed, original) && !typed.plain) throw { message: w.inputNotJson };
-  return edited(typed.input, original);
+  if (breaksJson(typed, original) && !typed.plain) throw { message: w.inputNotJson, field: "input" };
+  return typed.input;
 }
 
 /** @type {(queue?: string, group?: string | null) => View} */
@@ -49,8 +40,8 @@ export function queueFields(tenant, queue) {
   return html`${tenant ? "" : accountField()}${field(w.queue, "queue", { value: queue, required: true })}`;
 }
 
-/** @type {(tenant: string, queue: string, job: { id: string } & Record<string, unknown>) => Promise<void>} */
-async function submit(tenant, queue, job) {
+/** @type {(post: Post, tenant: string, queue: string, job: { id: string } & Record<string, unknown>) => Promise<void>} */
+async function submit(post, tenant, queue, job) {
   // Use the batch endpoint. In a path, an ID with a slash or of only dots would fail as an unknown path.
   const answer = /** @type {{ results: { error?: Failure }[] }} */ (await post(path`/tenants/${tenant}/jobs/${queue}`, { jobs: [job] }));
   const { error } = answer.results[0];
@@ -63,18 +54,19 @@ export function newJob({ tenant, queue, kind }) {
   const id = `job-${Date.now().toString(36)}`;
   ask({
     title: w.newJob,
+    expect: "creates",
     body: (typed) => html`${queueFields(tenant, queue)}
       <div class="row">${field(w.kind, "kind", { value: kind })}${field(w.jobId, "id", { value: id, required: true })}</div>
       ${inputField(typed)}${groupField(typed.queue ?? queue)}`,
     submit: w.submit,
-    run: (typed) => submit(tenant ?? typed.account, typed.queue, { id: typed.id, kind: typed.kind || null, group: typed.group, body: inputOf(typed) }),
+    run: (typed, { post }) => submit(post, tenant ?? typed.account, typed.queue, { id: typed.id, kind: typed.kind || null, group: typed.group, body: inputOf(typed) }),
   });
 }
 
 /** @param {Api.JobDetail} job */
 async function readContents({ account, queue, id, has_input }) {
   if (!has_input || !page.session?.reads_bodies) return null;
-  const job = /** @type {Api.JobDetail} */ (await call("GET", path`/jobs/${account}/${queue}/${id}?reveal=true`));
+  const job = /** @type {Api.JobDetail} */ (await read(path`/jobs/${account}/${queue}/${id}?reveal=true`));
   return job.revealed;
 }
 
@@ -88,9 +80,10 @@ export async function submitCopy(job) {
 
   ask({
     title: say(w.copyOf, job),
+    expect: "creates",
     body: (typed) => html`${field(w.jobId, "id", { value: id, required: true })}${inputField(typed, original)}${groupField(queue, group ?? contents?.group)}`,
     submit: w.submit,
-    run: (typed) => submit(job.tenant ?? job.account, queue, { ...settings, id: typed.id, group: typed.group ?? group ?? contents?.group, body: inputOf(typed, original) }),
+    run: (typed, { post }) => submit(post, job.tenant ?? job.account, queue, { ...settings, id: typed.id, group: typed.group ?? group ?? contents?.group, body: inputOf(typed, original) }),
   });
 }
 
@@ -116,8 +109,8 @@ function keepField(job) {
   return job.parts ? html`<p class="warning">${w.partsDropped}</p>${check(w.keepSteps, "keep")}${check(w.startAfresh, "fresh")}` : "";
 }
 
-/** Replays a job, and returns a notice about the dropped parts, if any. @type {(job: Api.JobDetail, request: object) => Promise<string>} */
-async function replay(job, request) {
+/** Replays a job, and returns a notice about the dropped parts, if any. @type {(post: Post, job: Api.JobDetail, request: object) => Promise<string>} */
+async function replay(post, job, request) {
   const { dropped } = /** @type {{ dropped?: object }} */ (await post(`${addressOf(job)}/replay`, request));
   return dropped ? say(w.dropped, dropped) : "";
 }
@@ -144,19 +137,25 @@ function undoNote(job, skips) {
   return hasUndos(job) ? html`<p class=${skips ? "warning" : "soft"}>${skips ? w.undosSkipped : w.cancelWithUndos}</p>` : "";
 }
 
+/** Returns the fields that tell whether a job is still where the user saw it. @param {Pick<Api.JobDetail, "state" | "waiting_for"> & { epoch?: number }} job */
+export function confirmedJob({ state, epoch, waiting_for: wait }) {
+  return { state, epoch, ...(wait && { waiting_for: { for: wait.for, name: wait.name, since: wait.since } }) };
+}
+
 /** @type {(job: Api.JobDetail, verb: Api.JobAction, effect?: string) => Promise<void>} */
 export async function confirmAction(job, verb, effect = w.jobEffects[verb]) {
   const danger = isDestructive(verb);
   const warning = verb == "run" ? "" : await childrenWarning(job);
   ask({
     title: say(w.jobActions[verb], job),
+    expect: confirmedJob(job),
     body: (typed) => html`<p>${summaryOf(job)}</p><p class="soft">${effect}</p>
       ${verb == "replay" ? freshField(job) : ""}${verb == "cancel" ? forceField(job, typed) : ""}${verb == "discard" ? undoNote(job, true) : ""}
       ${danger || typed.fresh ? warning : ""}`,
     submit: w.jobButtons[verb],
     dismiss: danger ? w.keepJob : undefined,
     danger,
-    run: (typed) => (verb == "replay" ? replay(job, typed.accept && !typed.fresh ? { accept_path: true } : freshOf(typed)) : post(`${addressOf(job)}/${verb}`, typed.force ? { force: true } : {})),
+    run: (typed, { post }) => (verb == "replay" ? replay(post, job, typed.accept && !typed.fresh ? { accept_path: true } : freshOf(typed)) : post(`${addressOf(job)}/${verb}`, typed.force ? { force: true } : {})),
   });
 }
 
@@ -166,15 +165,16 @@ export async function editAndReplay(job) {
   const original = contents?.input ?? "";
   const warning = await childrenWarning(job);
   /** @param {Values} typed */
-  const dropsParts = (typed) => typed.fresh || (!typed.keep && edited(typed.input ?? original, original) != original);
+  const dropsParts = (typed) => typed.fresh || (!typed.keep && (typed.input ?? original) != original);
 
   ask({
     title: say(w.jobActions.replay, job),
+    expect: confirmedJob(job),
     body: (typed) => html`<p>${summaryOf(job)}</p><p class="soft">${job.has_input ? w.editedReplay : w.inputDeleted}</p>${inputField(typed, original)}
       ${field(w.payloadVersion, "version", { value: job.payload_version, max: 2 ** 32 - 1, required: true })}${groupField(job.queue, contents?.group)}
       ${keepField(job)}${dropsParts(typed) ? warning : ""}`,
     submit: w.jobButtons.replay,
-    run: (typed) => replay(job, {
+    run: (typed, { post }) => replay(post, job, {
       ...freshOf(typed),
       keep_steps: typed.keep ? true : undefined,
       body: inputOf(typed, original),

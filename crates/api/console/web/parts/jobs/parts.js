@@ -1,5 +1,5 @@
 // The parts of a job: its steps, children, signals and timers. There can be 11,000, so they are read only when the job's counts change.
-import { call, page, path, withQuery } from "../../page.js";
+import { page, path, read, withQuery } from "../../page.js";
 import { errorOfPart } from "./summary.js";
 
 /** Maximum number of parts in one response, and of jobs that one operation can name. */
@@ -21,7 +21,7 @@ export async function readParts(job, type) {
   let after;
   do {
     /** @type {Api.Parts} */
-    const answer = await call("GET", withQuery(`${addressOf(job)}/parts`, { type, after, max: BATCH }));
+    const answer = await read(withQuery(`${addressOf(job)}/parts`, { type, after, max: BATCH }));
     parts.push(...answer.parts);
     after = answer.next;
   } while (after);
@@ -43,7 +43,7 @@ function outputIn(answer) {
 export function readOutput(job, { type, name }) {
   // Of all names with this prefix, the exact name sorts first.
   const address = withQuery(`${addressOf(job)}/parts`, { type, prefix: name, max: 1, output: true });
-  return call("GET", address, undefined, (answer) => (JSON.parse(answer).parts[0]?.name == name ? outputIn(answer) : undefined));
+  return read(address, (answer) => (JSON.parse(answer).parts[0]?.name == name ? outputIn(answer) : undefined));
 }
 
 /** @param {Api.Part} part */

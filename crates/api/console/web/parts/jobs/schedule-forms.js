@@ -1,8 +1,9 @@
 // Dialogs that create, edit, run and delete a schedule.
 import { html } from "../../lit/lit-html.js";
-import { call, go, link, page, path, post } from "../../page.js";
+import { go, link, page, path, read } from "../../page.js";
 import { action, toggle } from "../controls.js";
-import { ask, field, select } from "../dialog.js";
+import { ask } from "../dialog.js";
+import { field, select } from "../forms/fields.js";
 import { say, w } from "../words.js";
 import { groupField, inputField, inputOf, queueFields, reporting } from "./forms.js";
 
@@ -34,15 +35,16 @@ function settingsOf({ cron, timezone, every, missed, overlap, kind, expires, gro
 export function newSchedule(tenant, queue) {
   ask({
     title: w.newSchedule,
+    expect: "creates",
     body: (typed) => html`${field(w.name, "name", { required: true })}${queueFields(tenant, queue)}
       ${settingFields(typed, {})}${inputField(typed)}${groupField(typed.queue ?? queue)}`,
     submit: w.create,
-    async run(typed) {
+    async run(typed, { write }) {
       const address = path`/tenants/${tenant ?? typed.account}/schedules/${typed.queue}/${typed.name}`;
       // PUT would replace a schedule of this name.
-      const existing = await call("GET", address).catch((failure) => (failure.status == 404 ? null : Promise.reject(failure)));
-      if (existing) throw { message: w.nameTaken };
-      await call("PUT", address, { ...settingsOf(typed), body: inputOf(typed) });
+      const existing = await read(address).catch((failure) => (failure.status == 404 ? null : Promise.reject(failure)));
+      if (existing) throw { message: w.nameTaken, field: "name" };
+      await write("PUT", address, { ...settingsOf(typed), body: inputOf(typed) });
     },
   });
 }
@@ -50,17 +52,18 @@ export function newSchedule(tenant, queue) {
 /** Sends only the fields that the user changed, so hidden fields and other people's changes survive. @param {Api.ScheduleRow} schedule */
 async function edit({ account, queue, name }) {
   const address = path`/schedules/${account}/${queue}/${name}`;
-  const old = /** @type {Api.ScheduleDetail} */ (await call("GET", `${address}?reveal=${page.session?.reads_bodies}`));
+  const old = /** @type {Api.ScheduleDetail} */ (await read(`${address}?reveal=${page.session?.reads_bodies}`));
   const input = old.revealed?.input;
   const before = new Map(Object.entries({ ...old, body: input }));
   ask({
     title: `${w.edit}: ${name}`,
+    expect: "edits",
     body: (typed) => html`${settingFields(typed, old)}${input && inputField(typed, input)}${groupField(queue, old.group)}
       <p class="soft">${w.scheduleEditNote}</p>`,
     submit: w.save,
-    async run(typed) {
+    async run(typed, { write }) {
       const fields = Object.entries({ ...settingsOf(typed), body: input && inputOf(typed, input) });
-      await call("PATCH", address, Object.fromEntries(fields.filter(([key, value]) => value !== before.get(key))));
+      await write("PATCH", address, Object.fromEntries(fields.filter(([key, value]) => value !== before.get(key))));
     },
   });
 }
@@ -70,20 +73,22 @@ export function scheduleActions(schedule, kind, afterDelete) {
   const { account, tenant, queue, name } = schedule;
   const address = path`/tenants/${account}/schedules/${queue}/${name}`;
 
-  async function run() {
+  /** @type {(typed: Values, act: Act) => Promise<void>} */
+  async function run(_, { post }) {
     const job = /** @type {Api.Job} */ (await post(`${address}/run`));
     go(link("jobs", [tenant ?? account, queue, job.id]));
   }
 
-  async function remove() {
-    await call("DELETE", address);
+  /** @type {(typed: Values, act: Act) => Promise<void>} */
+  async function remove(_, { write }) {
+    await write("DELETE", address);
     afterDelete?.();
   }
 
   return [
     action(`${w.edit}…`, reporting(() => edit(schedule)), kind),
     toggle(address, schedule.paused, kind),
-    action(`${w.run}…`, () => ask({ title: say(w.jobActions.run, { id: name }), submit: w.run, run }), kind),
-    action(`${w.delete}…`, () => ask({ title: say(w.deleteNamed, { name }), confirm: name, submit: w.delete, run: remove }), kind),
+    action(`${w.run}…`, () => ask({ title: say(w.jobActions.run, { id: name }), expect: "selection", submit: w.run, run }), kind),
+    action(`${w.delete}…`, () => ask({ title: say(w.deleteNamed, { name }), expect: "selection", confirm: name, submit: w.delete, run: remove }), kind),
   ];
 }

@@ -1,8 +1,9 @@
 // One message: its readable body, its details, and its actions.
 import { html } from "../../lit/lit-html.js";
-import { link, page, path, post } from "../../page.js";
+import { link, page, path } from "../../page.js";
 import { action, button, copy, facts } from "../controls.js";
-import { area, ask, attributeFields, check, edited, field, tell } from "../dialog.js";
+import { ask, tell } from "../dialog.js";
+import { area, attributeFields, check, field } from "../forms/fields.js";
 import { handle, messageAttributes, withCounts } from "../queue-actions.js";
 import { body, count, say, text, time, w, word } from "../words.js";
 
@@ -39,14 +40,14 @@ function resend(queue, incarnation, message) {
       ${message.state == "in_flight" ? "" : check(w.deleteOriginal, "deleteOriginal")}`;
   }
 
-  /** @param {Values} typed */
-  async function run(typed) {
+  /** @type {Ask["run"]} */
+  async function run(typed, { post }) {
     /** @type {Api.Resent} */
     const resent = await post(`${addressOf(queue, message)}/resend`, {
       incarnation,
       destination: typed.destination,
-      [published ? "published_body" : "body"]: edited(typed.body, original),
-      attributes: messageAttributes(typed, given),
+      [published ? "published_body" : "body"]: typed.body,
+      attributes: messageAttributes(typed),
       message_group_id: typed.group,
       delete_original: !!typed.deleteOriginal,
     });
@@ -57,16 +58,17 @@ function resend(queue, incarnation, message) {
     return outcome;
   }
 
-  ask({ title: w.editAndResend, body: fields, submit: w.send, run });
+  ask({ title: w.editAndResend, expect: "selection", body: fields, submit: w.send, run });
 }
 
 /** @type {(queue: MessageQueue, incarnation: number, message: Api.Message) => void} */
 function release(queue, incarnation, message) {
   ask({
     title: w.makeVisible,
+    expect: "selection",
     body: () => html`<p>${message.is_job ? w.makeJobVisibleHint : w.makeVisibleHint}</p>`,
     submit: w.makeVisible,
-    run: async () => {
+    run: async (_, { post }) => {
       await post(`${addressOf(queue, message)}/release`, { incarnation, receive_count: message.receive_count });
       return w.madeVisible;
     },

@@ -1,6 +1,6 @@
 // Downloads messages in the format of `holdfast import`. The file is saved only after the last page, so it is never truncated.
 import { html } from "../../lit/lit-html.js";
-import { call, path, withQuery } from "../../page.js";
+import { path, read, withQuery } from "../../page.js";
 import { button, notify } from "../controls.js";
 import { open } from "../dialog.js";
 import { reason, say, w } from "../words.js";
@@ -38,7 +38,7 @@ export async function download(queue, filter, total) {
     while (cursor.after != null) {
       show(html`<p aria-live="polite">${say(w.progress, { done, total })}</p>`, w.cancel);
       /** @type {Api.ExportPage} */
-      const part = await call("GET", withQuery(path`/queues/${queue.account}/${queue.name}/messages/export`, { ...filter, ...cursor }));
+      const part = await read(withQuery(path`/queues/${queue.account}/${queue.name}/messages/export`, { ...filter, ...cursor }));
       if (!isWanted()) return;
       if (!part.messages) throw { code: "no_answer" };
       if (part.unreadable) throw { message: w.unreadableMessages };

@@ -1,6 +1,6 @@
 // All messages that match the current search: their count, counts by attribute, and Move, Delete and Download.
 import { html } from "../../lit/lit-html.js";
-import { call, page, path, withQuery } from "../../page.js";
+import { page, path, read, withQuery } from "../../page.js";
 import { action, button, narrow, notify } from "../controls.js";
 import { download } from "./download.js";
 import { handle, withCounts } from "../queue-actions.js";
@@ -44,7 +44,7 @@ function countKey() {
  */
 async function countAll(at, query, goesOn = () => true) {
   /** @type {(cursor?: Query) => Promise<Api.MessageCount>} */
-  const load = (cursor) => call("GET", withQuery(`${at}/messages/count`, { ...query, ...cursor }));
+  const load = (cursor) => read(withQuery(`${at}/messages/count`, { ...query, ...cursor }));
   const first = await load();
   const tally = { ...first, values: new Map(Object.entries(first.values)) };
 
@@ -97,7 +97,7 @@ export const currentTally = () => (counting?.key == countKey() ? counting.tally 
 /** Names the queues that the selected dead letters came from. @type {(at: string, selection: Filter & Query) => Promise<string>} */
 async function sourcesOf(at, selection) {
   if (selection.source) return selection.source;
-  const list = /** @type {Api.SourceList} */ (await call("GET", `${at}/sources`));
+  const list = /** @type {Api.SourceList} */ (await read(`${at}/sources`));
   const names = list.sources.flatMap(({ source }) => source ?? []);
   if (names.length == 1) return names[0];
   const counted = [];

@@ -5,7 +5,7 @@ export default {
     warning: "Warning",
     held: "Notice",
   },
-  calm: "No issues.[ {serving} of {nodes} nodes ready.][ Storage lasts {seconds} at this rate.]",
+  calm: "No issues.[ {serving} of {nodes} {nodes|node|nodes} ready.][ Storage lasts {seconds} at this rate.]",
   openQueue: "View queue",
   openServer: "View server",
   viewBlocker: "View message",

@@ -44,7 +44,6 @@ export default {
   moveMessages: "Move {n} {n|message|messages}",
   deleteMessages: "Delete {n} {n|message|messages}",
   started: "Started. Track progress under Activity.",
-  handled: "{done} of {n} done.[ Skipped: {left}.]",
   fromTopic: "Topic {name}",
   publishedTo: "Topic",
   messageSubject: "Subject",

@@ -2,11 +2,11 @@ export default {
   // Server
   modes: {
     single: "single node",
-    cluster: "{nodes_serving} of {total} nodes ready",
-    redis: "Redis, {nodes_serving} of {total} instances ready",
+    cluster: "{nodes_serving} of {total} {total|node|nodes} ready",
+    redis: "Redis, {nodes_serving} of {total} {total|instance|instances} ready",
   },
   durability: {
-    synced: "*Acknowledged writes are synced to disk[ on {copies} nodes].*",
+    synced: "*Acknowledged writes are synced to disk[ on {copies} {copies|node|nodes}].*",
     unsynced: "*A power failure can lose recently acknowledged writes.*",
     memory: "*Acknowledged writes are only in Redis memory.*",
     unknown: "*Redis does not report whether writes are synced to disk.*",

@@ -167,7 +167,7 @@ export default {
   childrenCancelledIn: "También se cancelan las tareas hijas sin terminar, en estas colas: {queues}.",
   anyChildrenCancelled: "También se cancelan las tareas hijas sin terminar, en cualquier cola.",
   noJobApplies: "La acción no se aplica a ninguna de estas tareas.",
-  allWithError: "Incluir otros grupos: las {count} tareas con el error {reason}",
+  allWithError: "Incluir otros grupos: {count} {count|tarea|tareas} con el error {reason}",
   nextAttempt: "*Próximo intento en {seconds}.* Intentos: {attempt} de {max_attempts}.",
   lastError: "Último error",
   errorInStep: "{code}[ en el paso {step}]",

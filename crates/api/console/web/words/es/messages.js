@@ -45,7 +45,6 @@ export default {
   moveMessages: "Mover {n} {n|mensaje|mensajes}",
   deleteMessages: "Eliminar {n} {n|mensaje|mensajes}",
   started: "En curso. Vea el progreso en Actividad.",
-  handled: "Hecho: {done} de {n}.[ Omitidos: {left}.]",
   fromTopic: "Tema {name}",
   publishedTo: "Tema",
   messageSubject: "Asunto",

@@ -3,11 +3,11 @@ export default {
   // Server
   modes: {
     single: "un nodo",
-    cluster: "{nodes_serving} de {total} nodos listos",
-    redis: "sobre Redis, {nodes_serving} de {total} instancias activas",
+    cluster: "{nodes_serving} de {total} {total|nodo listo|nodos listos}",
+    redis: "sobre Redis, {nodes_serving} de {total} {total|instancia activa|instancias activas}",
   },
   durability: {
-    synced: "*Las escrituras confirmadas están en disco[ en {copies} nodos].*",
+    synced: "*Las escrituras confirmadas están en disco[ en {copies} {copies|nodo|nodos}].*",
     unsynced: "*Un corte de luz puede perder las últimas escrituras confirmadas.*",
     memory: "*Las escrituras confirmadas solo están en la memoria de Redis.*",
     unknown: "*Redis no indica si las escrituras están en disco.*",

@@ -45,7 +45,6 @@ export default {
   moveMessages: "Перенести {n} {n|сообщение|сообщения|сообщений}",
   deleteMessages: "Удалить {n} {n|сообщение|сообщения|сообщений}",
   started: "Запущено. Ход работы в журнале.",
-  handled: "Готово {done} из {n}.[ Пропущено: {left}.]",
   fromTopic: "Топик {name}",
   publishedTo: "Топик",
   messageSubject: "Заголовок",

@@ -23,6 +23,11 @@ fn messages_are_sent_looked_at_and_moved_back() -> Result<()> {
 }
 
 #[test]
+fn an_action_happens_once_and_only_on_what_its_dialog_showed() -> Result<()> {
+    run("actions.cjs", &mut Server::dev()?, None)
+}
+
+#[test]
 fn failed_jobs_are_explained_and_handled_in_bulk() -> Result<()> {
     run("failed_jobs.cjs", &mut Server::dev()?, None)
 }

@@ -1,4 +1,4 @@
-//! Checks of the console's sources that need Node.js: its types and its translations.
+//! Checks of the console's sources that need Node.js: its types, its translations and the logic of its forms.
 
 use std::fs;
 use std::path::PathBuf;
@@ -34,13 +34,19 @@ fn translations_have_the_placeholders_of_the_english_words() -> Result<()> {
     node(&[repository().join("crates/api/console/tests/words.mjs")]).map(drop)
 }
 
+#[test]
+fn forms_keep_line_endings_and_repeat_no_action() -> Result<()> {
+    node(&[repository().join("crates/api/console/tests/forms.mjs")]).map(drop)
+}
+
 /// Runs a script that must succeed, and returns what it printed.
 fn node(arguments: &[PathBuf]) -> Result<Vec<u8>> {
     let program = installed("HOLDFAST_TEST_NODE")?;
     let output = run_to_end(Command::new(program).args(arguments), LIMIT)?;
     ensure!(
         output.status.success(),
-        "{}",
+        "{}{}",
+        String::from_utf8_lossy(&output.stdout),
         String::from_utf8_lossy(&output.stderr)
     );
     Ok(output.stdout)
