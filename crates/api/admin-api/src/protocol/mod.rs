@@ -2,6 +2,8 @@
 
 pub(crate) mod address;
 pub(crate) mod answer;
+mod aws_rules;
+pub(crate) mod call_rules;
 pub(crate) mod caller;
 pub(crate) mod console_session;
 mod json_pointer;
@@ -9,4 +11,5 @@ pub(crate) mod operator_choice;
 pub(crate) mod refusals;
 pub(crate) mod request_context;
 pub(crate) mod role;
+pub(crate) mod rule;
 pub(crate) mod search_text;

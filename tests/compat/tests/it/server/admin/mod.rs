@@ -5,6 +5,7 @@ mod confirmed_actions;
 mod dead_letter_triage;
 mod definitions;
 mod dropped_messages;
+mod error_rules;
 mod operator_hints;
 mod operator_lists;
 mod operator_verbs;
