@@ -61,10 +61,17 @@ function actionThatFails(...failures) {
 }
 
 test("a request is repeated with its id until its outcome is known", async () => {
-  const { press, sent } = actionThatFails(LOST, { status: 503 }, { status: 401 }, { status: 409, code: "outcome_unknown" });
-  for (let i = 0; i < 4; i++) await assert.rejects(press()("POST", "/run", {}));
+  const { press, sent } = actionThatFails(LOST, { status: 503 }, { status: 401 });
+  for (let i = 0; i < 3; i++) await assert.rejects(press()("POST", "/run", {}));
   await press()("POST", "/run", {});
   assert.equal(new Set(sent.map(({ id }) => id)).size, 1);
+});
+
+test("a request whose outcome the server cannot know gets a new id", async () => {
+  const { press, sent } = actionThatFails(LOST, { status: 409, code: "outcome_unknown" });
+  for (let i = 0; i < 2; i++) await assert.rejects(press()("POST", "/run", {}));
+  await press()("POST", "/run", {});
+  assert.notEqual(sent[1].id, sent[2].id);
 });
 
 test("a rejected request gets a new id, and its new condition", async () => {

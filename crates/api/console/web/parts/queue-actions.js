@@ -119,44 +119,28 @@ const SCHEDULES_NAMED = 10;
 
 /** Returns the warning about the schedules that are deleted with a queue. @type {(queue: Api.QueueDetails) => Promise<View>} */
 async function scheduleWarning({ account, name }) {
-  // A queue can be deleted even if its schedules cannot be listed.
-  const listing = read(withQuery("/schedules", { tenant: account, queue: name, max: SCHEDULES_NAMED })).catch(() => null);
-  const list = /** @type {Api.ScheduleList | null} */ (await listing);
-  if (!list?.total) return "";
+  /** @type {Api.ScheduleList} */
+  const list = await read(withQuery("/schedules", { tenant: account, queue: name, max: SCHEDULES_NAMED }));
+  if (!list.total) return "";
 
   const names = list.schedules.map((schedule) => schedule.name).join(", ");
   const more = list.total - list.schedules.length || null;
-  return html`<p class="critical">${say(w.deletesSchedules, { n: list.total, names, more })}</p>`;
+  return say(w.deletesSchedules, { n: list.total, names, more });
 }
 
-/**
- * Purges or deletes a queue. SQS would act on whatever exists now, so the queue is checked first: a recreated queue is rejected, and a
- * queue with more messages than the dialog showed needs a second confirmation.
- * @type {(verb: "purge" | "delete", queue: Api.QueueDetails, incarnation: number) => Promise<void>}
- */
-const destroy = async (verb, queue, incarnation) => {
-  const schedules = verb == "delete" ? await scheduleWarning(queue) : "";
-  const at = path`/queues/${queue.account}/${queue.name}`;
-  let accepted = total(queue);
-  ask({
-    title: say(verb == "purge" ? w.purgeQueue : w.deleteQueue, { name: queue.name, n: accepted }),
-    expect: "selection",
-    body: () => html`<p>${w.purgeHint}</p>${schedules}`,
-    confirm: queue.name,
-    submit: w[verb],
-    run: async (_, { post }) => {
-      const n = total(await read(at)), list = /** @type {Api.MessageList} */ (await read(`${at}/messages?max=1`));
-      if (list.incarnation != incarnation) throw { code: "queue_replaced" };
-      if (n > accepted) {
-        accepted = Infinity;
-        throw { message: say(w.holdsMore, { n }) };
-      }
-
-      await sqs(post, queue, verb == "purge" ? "PurgeQueue" : "DeleteQueue");
-      if (verb == "delete") go(link("", []));
-    },
-  });
-};
+/** @type {(verb: "purge" | "delete", queue: Api.QueueDetails, incarnation: number) => void} */
+const destroy = (verb, queue, incarnation) => ask({
+  title: ({ messages = total(queue) }) => say(verb == "purge" ? w.purgeQueue : w.deleteQueue, { name: queue.name, n: messages }),
+  expect: { incarnation, messages: { at_most: total(queue) } },
+  body: () => html`<p>${w.purgeHint}</p>`,
+  consequences: verb == "delete" ? async () => [await scheduleWarning(queue)] : [],
+  confirm: queue.name,
+  submit: w[verb],
+  run: async (_, { post }) => {
+    await sqs(post, queue, verb == "purge" ? "PurgeQueue" : "DeleteQueue");
+    if (verb == "delete") go(link("", []));
+  },
+});
 
 /** @type {(queue: Api.QueueDetails, incarnation: number) => [string, () => void][]} */
 export const moreActions = (queue, incarnation) => [

@@ -120,8 +120,8 @@ export const accounts = {
       [w.createdBy, ({ created_by }) => text(created_by), "wrap w3"],
       [w.expires, ({ expires, expired }) => (expired ? flagged("warning", w.expired) : time(expires)), "w3"],
       [w.lastSeen, ({ last_seen }) => time(last_seen), "w3"],
-      [unseen(w.actions), ({ name }) => manage(`${w.remove}…`, () => ask({
-        title: `${w.remove}: ${name}`, expect: "selection", confirm: name, submit: w.remove, run: (_, { write }) => removeOperator(write, name),
+      [unseen(w.actions), ({ name, created }) => manage(`${w.remove}…`, () => ask({
+        title: `${w.remove}: ${name}`, expect: { created }, confirm: name, submit: w.remove, run: (_, { write }) => removeOperator(write, name),
       })), "n"],
     ])}` : ""}`,
 };

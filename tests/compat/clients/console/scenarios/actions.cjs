@@ -72,7 +72,7 @@ visit("a job that was replayed while its dialog was open is not discarded", asyn
   await page.push("Discard…");
   await page.dialog.waitFor();
   await shop.rest("POST", "/jobs/mail/welcome/replay", {});
-  await page.push("Discard", page.dialog);
+  await page.push("Discard job", page.dialog);
 
   await page.sees("Its state is now “queued”.", page.dialog.getByRole("alert"));
   assert.deepEqual(await page.dialog.getByRole("button").allInnerTexts(), ["Close"]);

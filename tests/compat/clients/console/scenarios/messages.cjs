@@ -130,14 +130,14 @@ visit("deleting a queue asks again if it holds more than was said, and spares on
   await page.field("Type reborn to confirm").fill("reborn");
   await send("reborn", "late");
   await page.push("Delete", page.dialog);
-  await page.sees("The queue now has 1.", page.dialog);
+  await page.sees("It now has 1 message.", page.dialog);
   await sdk.deleteQueue(url("reborn"));
   await sdk.createQueue({ QueueName: "reborn" });
   await send("reborn", "new");
   await page.push("Delete", page.dialog);
-  await page.sees("The queue was deleted and recreated.", page.dialog);
+  await page.sees("It was deleted and recreated.", page.dialog);
   assert.equal(await visible("reborn"), 1);
-}, { failing: /404/ });
+}, { failing: /404|412/ });
 
 visit("settings change, a refusal stays in its dialog, and a queue is paused, purged and deleted", async (page) => {
   await sdk.createQueue({ QueueName: "tuned" });

@@ -14,7 +14,7 @@ export const isUncertain = ({ status, code }) => code == "no_answer" || code == 
 /**
  * Starts the record of an action. The result returns the `write` function for one press of the button:
  * - a request that has succeeded returns its response again, and is not sent;
- * - a request with an unknown outcome is sent with the same id;
+ * - a request with an unknown outcome is sent with the same id, until the server reports that it cannot know either;
  * - a different request after an unknown outcome fails once with `input_changed`.
  * @type {(request: Send) => (expect?: Expected) => Write}
  */
@@ -42,7 +42,9 @@ export function attempts(request) {
         return value;
       } catch (error) {
         const failure = /** @type {Failure} */ (error);
-        if (isUncertain(failure)) Object.assign(attempt, { isUncertain: true, wasReported: false });
+        // The server will never settle this id, and its error warns the user of a new attempt.
+        if (failure.code == "outcome_unknown") known.delete(key);
+        else if (isUncertain(failure)) Object.assign(attempt, { isUncertain: true, wasReported: false });
         else if (!attempt.isUncertain || !UNSETTLING.includes(failure.status)) known.delete(key);
         throw failure;
       }

@@ -87,10 +87,10 @@ function showVariables({ arn, endpoint, region }) {
 }
 
 /** @param {Api.WorkloadRole} role */
-function remove({ account, name }) {
+function remove({ account, name, created }) {
   ask({
     title: `${w.delete}: ${name}`,
-    expect: "selection",
+    expect: { created },
     body: () => html`<p>${w.deleteRoleHint}</p>`,
     confirm: name,
     submit: w.delete,

@@ -139,7 +139,7 @@ function undoNote(job, skips) {
 
 /** Returns the fields that tell whether a job is still where the user saw it. @param {Pick<Api.JobDetail, "state" | "waiting_for"> & { epoch?: number }} job */
 export function confirmedJob({ state, epoch, waiting_for: wait }) {
-  return { state, epoch, ...(wait && { waiting_for: { for: wait.for, name: wait.name, since: wait.since } }) };
+  return { state, epoch, waiting_for: wait ? { for: wait.for, name: wait.name, since: wait.since } : null };
 }
 
 /** @type {(job: Api.JobDetail, verb: Api.JobAction, effect?: string) => Promise<void>} */

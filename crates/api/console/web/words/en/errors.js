@@ -7,7 +7,7 @@ export default {
     oversized: "The request is too large.",
     unauthorized: "You are signed out.",
     already_done: "This was already done, but its result is no longer known. Check the page.",
-    outcome_unknown: "The first attempt has not finished, and may have succeeded. Check the page before you start again.",
+    outcome_unknown: "The first attempt did not finish, and may have succeeded. Check the page, because pressing again starts a new attempt.",
     input_changed: "The earlier attempt may have succeeded, so the changed input could act a second time. Press again to send it anyway.",
     upgrade: "This action needs every node to be upgraded.",
 
@@ -22,6 +22,7 @@ export default {
 
     // Queues and messages
     no_queue: "The queue does not exist.",
+    protected: "This queue is protected.",
     queue_replaced: "The queue was deleted and recreated.",
     queue_type: "Messages move only between queues of the same type.",
     name_reserved: "The name of a deleted queue stays reserved for {max} s.",
@@ -96,13 +97,16 @@ export default {
   changes: {
     nothingDone: "Nothing was done, because this has changed since the dialog opened.",
     confirmAgain: "Confirm again to include them.",
-    number: "The number is now {value}.",
     fields: {
       state: "Its state is now “{value}”.",
       epoch: "It was replayed.",
       incarnation: "It was deleted and recreated.",
       created: "It was deleted and recreated.",
       messages: "It now has {value} {value|message|messages}.",
+      waiting: "It has {value} waiting {value|message|messages} now.",
+      subscriptions: "Its subscriptions or their waiting messages have changed.",
+      revision: "It was edited.",
+      attributes: "It was edited.",
       waiting_for: "It now waits for something else.",
     },
     flags: {

@@ -102,7 +102,6 @@ export default {
   purgeQueue: "Purge {n} {n|message|messages} from {name}",
   deletesSchedules: "It also deletes {n} {n|schedule|schedules}: {names}[ and {more} more].",
   purgeHint: "This also deletes messages that arrive before you confirm.",
-  holdsMore: "The queue now has {n}. Confirm again to delete them all.",
   shorterRetention: "Messages older than {seconds} will be deleted.",
   deleteQueue: "Delete {name} with {n} {n|message|messages}",
   standardQueue: "Standard",

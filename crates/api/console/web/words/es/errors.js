@@ -7,7 +7,7 @@ export default {
     oversized: "La petición es demasiado grande.",
     unauthorized: "La sesión ha terminado.",
     already_done: "Ya se hizo, pero el resultado ya no se conoce. Revise la página.",
-    outcome_unknown: "El primer intento no terminó y puede haber funcionado. Revise la página antes de empezar de nuevo.",
+    outcome_unknown: "El primer intento no terminó y puede haber funcionado. Revise la página, porque pulsar otra vez inicia un intento nuevo.",
     input_changed: "El intento anterior puede haber funcionado, y los datos nuevos actuarían por segunda vez. Pulse otra vez para enviarlos de todos modos.",
     upgrade: "Esta acción requiere actualizar todos los nodos.",
 
@@ -22,6 +22,7 @@ export default {
 
     // Queues and messages
     no_queue: "La cola no existe.",
+    protected: "Esta cola está protegida.",
     queue_replaced: "La cola se eliminó y se creó de nuevo.",
     queue_type: "Los mensajes solo se mueven entre colas del mismo tipo.",
     name_reserved: "El nombre de una cola eliminada queda reservado durante {max} s.",
@@ -96,13 +97,16 @@ export default {
   changes: {
     nothingDone: "No se hizo nada, porque esto cambió desde que se abrió el diálogo.",
     confirmAgain: "Confirme de nuevo para incluirlos.",
-    number: "Ahora el número es {value}.",
     fields: {
       state: "Su estado ahora es «{value}».",
       epoch: "Se repitió.",
       incarnation: "Se eliminó y se creó de nuevo.",
       created: "Se eliminó y se creó de nuevo.",
       messages: "Ahora tiene {value} {value|mensaje|mensajes}.",
+      waiting: "Ahora tiene {value} {value|mensaje|mensajes} en espera.",
+      subscriptions: "Cambiaron sus suscripciones o sus mensajes en espera.",
+      revision: "Se editó.",
+      attributes: "Se editó.",
       waiting_for: "Ahora espera otra cosa.",
     },
     flags: {

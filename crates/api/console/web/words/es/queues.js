@@ -103,7 +103,6 @@ export default {
   purgeQueue: "Vaciar {name}: {n} {n|mensaje|mensajes}",
   deletesSchedules: "También elimina sus horarios ({n}): {names}[ y {more} más].",
   purgeHint: "También elimina los que lleguen antes de confirmar.",
-  holdsMore: "Ahora hay {n}. Confirme de nuevo para eliminar todos.",
   shorterRetention: "Se eliminarán los mensajes de más de {seconds}.",
   deleteQueue: "Eliminar {name} con {n} {n|mensaje|mensajes}",
   standardQueue: "Estándar",
