@@ -27,7 +27,8 @@ pub(crate) fn checked(
             return Err(impossible(
                 "an issuer and a claim belong together",
                 "give both, or neither for a personal token",
-            ));
+            )
+            .with_rule(&Rule::new("claim").at("/claim")));
         }
     };
 
@@ -35,7 +36,8 @@ pub(crate) fn checked(
         return Err(impossible(
             "the role backup cannot sign in",
             "leave out issuer and claim, and use its token",
-        ));
+        )
+        .with_rule(&Rule::new("backup_sign_in").at("/role")));
     }
 
     let issuers = issuers.iter().filter(|issuer| issuer.takes_people());
@@ -53,7 +55,8 @@ pub(crate) fn checked(
                 identity::quoted(issuer)
             ),
             &hint,
-        ));
+        )
+        .with_rule(&Rule::new("issuer").with_value(issuer).at("/issuer")));
     }
 
     let is_line = claim.len() <= CLAIM_BYTES_MAX && !claim.contains(char::is_control);

@@ -16,6 +16,7 @@ use crate::checkup::SealKeyCheck;
 use crate::protocol::answer::AdminAnswer;
 use crate::protocol::caller::Caller;
 use crate::protocol::refusals::{invalid, not_found};
+use crate::protocol::rule::Rule;
 use crate::state::audit_log::{AuditLog, AuditNote};
 use crate::state::clock::seconds_until;
 use crate::state::resolver::Resolver;
@@ -232,7 +233,8 @@ pub(crate) fn expiry_after(
             format!("the lifetime of the {kind} is too long"),
             format!("{seconds} seconds are more than {LIFE_SECONDS_MAX}"),
             format!("leave out the time, and the {kind} never expires"),
-        ));
+        )
+        .with_rule(&Rule::new("lifetime")));
     }
 
     let now = broker.wall_now().as_millis();

@@ -19,7 +19,8 @@ pub(crate) fn checked_scopes(
             message,
             format!("{} scopes are more than {SCOPES_MAX}", scopes.len()),
             r#"match queues by the start of their names: "send:orders-*""#,
-        ));
+        )
+        .with_rule(&Rule::new("scope_count").with_max(SCOPES_MAX)));
     }
 
     let check = |scope: &str| {

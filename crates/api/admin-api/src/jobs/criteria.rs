@@ -9,6 +9,7 @@ use crate::jobs::wait_filter::WaitFilter;
 use crate::protocol::answer::AdminAnswer;
 use crate::protocol::caller::Caller;
 use crate::protocol::refusals::invalid;
+use crate::protocol::rule::Rule;
 use crate::state::resolver::Resolver;
 
 /// A job filter that has been validated and checked against the caller's permissions.
@@ -70,7 +71,8 @@ impl Criteria {
                 format!("a bulk action cannot select by wait={}", reason.name()),
                 "other jobs could match between the count and the action",
                 "select the queued jobs of the queue instead",
-            )),
+            )
+            .with_rule(&Rule::new("bulk_by_wait"))),
             Some(_) | None => Ok(()),
         }
     }
@@ -98,6 +100,7 @@ pub(crate) fn read<T>(
             rule,
             "correct it, or leave it out",
         )
+        .with_rule(&Rule::new("filter_value").with_value(text).with_detail(rule))
     };
     given(value)
         .map(|text| parse(&text).ok_or_else(|| refuse(&text)))

@@ -12,6 +12,7 @@ use crate::jobs::inputs::{BATCH, with_input};
 use crate::protocol::answer::AdminAnswer;
 use crate::protocol::caller::Caller;
 use crate::protocol::refusals::{invalid, refused};
+use crate::protocol::rule::Rule;
 use crate::protocol::search_text::SearchText;
 use crate::state::audit_log::{AuditLog, AuditNote};
 
@@ -32,7 +33,8 @@ impl InputSearch {
                 "the search text is too long",
                 format!("the limit is {TEXT_BYTES_MAX} bytes"),
                 "search for a part of it",
-            ));
+            )
+            .with_rule(&Rule::new("search_text").with_max(TEXT_BYTES_MAX)));
         }
         Ok(Self {
             text: SearchText::new(text),

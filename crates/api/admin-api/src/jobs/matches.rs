@@ -13,6 +13,7 @@ use crate::jobs::lists::Jobs;
 use crate::protocol::answer::AdminAnswer;
 use crate::protocol::caller::Caller;
 use crate::protocol::refusals::invalid;
+use crate::protocol::rule::Rule;
 use crate::state::audit_log::AuditLog;
 
 /// Maximum number of inputs searched when counting matches or starting a bulk action.
@@ -116,4 +117,5 @@ fn too_many() -> AdminAnswer {
         cause,
         "narrow the filter by queue, state, kind or error code",
     )
+    .with_rule(&Rule::new("search_too_wide"))
 }

@@ -28,6 +28,7 @@ use crate::protocol::answer::{AdminAnswer, AdminError};
 use crate::protocol::caller::Caller;
 use crate::protocol::refusals::{conflict, invalid, refused};
 use crate::protocol::request_context::RequestContext;
+use crate::protocol::rule::Rule;
 use crate::state::audit_log::{AuditLog, AuditNote};
 use crate::state::operation_notes::start_detail;
 use crate::state::recent::RecentResults;
@@ -489,7 +490,12 @@ impl Request<'_> {
             return refused(error);
         };
 
-        conflict(code, "no messages were changed".to_owned(), cause, hint)
+        let rule = if *refusal == QueueError::TaskRunning {
+            Rule::new("move_running")
+        } else {
+            Rule::new("destination").at("/destination")
+        };
+        conflict(code, "no messages were changed".to_owned(), cause, hint).with_rule(&rule)
     }
 }
 
@@ -507,6 +513,7 @@ fn retain_returnable(counted: &mut Sources) -> Result<Origins, AdminAnswer> {
             cause.to_owned(),
             hint,
         )
+        .with_rule(&Rule::new("no_source").at("/destination"))
     };
 
     match counted.counts.len() {

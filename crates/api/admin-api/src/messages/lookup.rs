@@ -14,6 +14,7 @@ use crate::messages::search::Search;
 use crate::protocol::answer::AdminAnswer;
 use crate::protocol::refusals::{conflict, invalid, not_found, refused};
 use crate::protocol::request_context::RequestContext;
+use crate::protocol::rule::Rule;
 use crate::state::resolver::Resolver;
 
 /// Time limit for finding a message by ID. IDs have no index, because an index would slow down every send.
@@ -38,7 +39,8 @@ pub(crate) async fn find_message(
                 format!("{named:?} does not identify a message"),
                 cause,
                 "the list of messages shows both",
-            ));
+            )
+            .with_rule(&Rule::new("message_id")));
         }
     };
 

@@ -16,6 +16,7 @@ use crate::operations::operation::Operation;
 use crate::protocol::answer::AdminAnswer;
 use crate::protocol::caller::Caller;
 use crate::protocol::refusals::{conflict, refused};
+use crate::protocol::rule::Rule;
 use crate::state::audit_log::AuditLog;
 
 /// Time limit for searching message contents to compute an operation's total. After this time, the remaining messages
@@ -60,7 +61,8 @@ pub(crate) async fn start(
             "no messages were moved".to_owned(),
             cause,
             "choose a destination queue",
-        ));
+        )
+        .with_rule(&Rule::new("no_source").at("/destination")));
     }
 
     let (kind, destination) = match &action {

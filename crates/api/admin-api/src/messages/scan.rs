@@ -17,6 +17,7 @@ use crate::protocol::answer::AdminAnswer;
 use crate::protocol::caller::Caller;
 use crate::protocol::refusals::{conflict, invalid, refused};
 use crate::protocol::request_context::RequestContext;
+use crate::protocol::rule::Rule;
 use crate::state::audit_log::AuditLog;
 use crate::state::resolver::Resolver;
 
@@ -276,7 +277,8 @@ fn find_range(
             format!("the withheld messages of queue {} have changed", key.name),
             "the replay has released them into the queue, or the queue was purged".to_owned(),
             "start again at the first page",
-        )),
+        )
+        .with_rule(&Rule::new("changed_meanwhile"))),
     }
 }
 

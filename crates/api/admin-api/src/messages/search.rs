@@ -12,6 +12,7 @@ use crate::messages::readable::{Envelope, decode};
 use crate::protocol::answer::AdminAnswer;
 use crate::protocol::caller::Caller;
 use crate::protocol::refusals::{invalid, nearest};
+use crate::protocol::rule::Rule;
 use crate::protocol::search_text::SearchText;
 
 /// Maximum number of messages that one request searches.
@@ -64,6 +65,7 @@ impl Search {
                         format!("{attribute:?} has no value"),
                         "use NAME=VALUE",
                     )
+                    .with_rule(&Rule::new("attribute_filter"))
                 })?;
             search.attribute = Some((name.to_owned(), value.to_owned()));
         }

@@ -8,6 +8,7 @@ use types::QueueKey;
 
 use crate::protocol::answer::AdminAnswer;
 use crate::protocol::refusals::conflict;
+use crate::protocol::rule::Rule;
 
 /// The queues and subscriptions whose dead letters must not move to a destination, because the destination uses the
 /// same dead-letter queue.
@@ -109,5 +110,5 @@ pub(crate) fn misrouted() -> AdminAnswer {
         "the destination shares this dead-letter queue, and would get the dead letters of other queues or subscribers"
             .to_owned(),
         "leave out the destination, so that each message returns to its own queue; or choose one source queue, or list the messages",
-    )
+    ).with_rule(&Rule::new("shared_dead_letter_queue").at("/destination"))
 }

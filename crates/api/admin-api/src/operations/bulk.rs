@@ -25,6 +25,7 @@ use crate::operations::operation::find_bulk;
 use crate::protocol::answer::AdminAnswer;
 use crate::protocol::caller::Caller;
 use crate::protocol::refusals::{conflict, refused};
+use crate::protocol::rule::Rule;
 use crate::state::audit_log::{AuditLog, AuditNote};
 use crate::state::lookups::Lookups;
 use crate::state::operation_notes::{self, CANCEL, END};
@@ -186,7 +187,8 @@ impl BulkActions {
                 "cannot cancel the operation".to_owned(),
                 "it has already ended".to_owned(),
                 &hint,
-            ));
+            )
+            .with_rule(&Rule::new("operation_ended")));
         }
         cancelled.map_err(|error| refused(&error))?;
 

@@ -4,7 +4,7 @@ use axum::response::{IntoResponse, Response};
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use schemars::JsonSchema;
 use serde::Serialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::protocol::role::Role;
 use crate::protocol::rule::{Rule, RuleValues};
@@ -130,6 +130,34 @@ impl AdminAnswer {
         )
     }
 
+    /// Adds the broken rule, and the rule's field if it has one, to an error response.
+    #[must_use]
+    pub(crate) fn with_rule(self, rule: &Rule) -> Self {
+        let answer = self
+            .with_error_entry("rule", json!(rule.name))
+            .with_error_entry("values", json!(rule.values));
+
+        match &rule.field {
+            Some(field) => answer.at(field),
+            None => answer,
+        }
+    }
+
+    /// Names the body field at fault in an error response, by its JSON pointer.
+    #[must_use]
+    pub(crate) fn at(self, field: &str) -> Self {
+        self.with_error_entry("field", json!(field))
+    }
+
+    fn with_error_entry(mut self, name: &str, value: Value) -> Self {
+        let mut document: Value = serde_json::from_str(&self.body).unwrap_or_default();
+        if let Some(error) = document.get_mut("error").and_then(Value::as_object_mut) {
+            error.insert(name.to_owned(), value);
+            self.body = document.to_string();
+        }
+        self
+    }
+
     fn explained(status: StatusCode, error: ErrorDocument<'_>) -> Self {
         Self {
             status,
@@ -193,4 +221,21 @@ pub fn answer(answer: AdminAnswer) -> Response {
 /// Builds an HTTP response from a body that is already serialized as JSON.
 pub fn json((status, body): (StatusCode, String)) -> Response {
     (status, [(header::CONTENT_TYPE, JSON)], body).into_response()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_error_keeps_its_code_and_gains_a_rule_and_a_field() {
+        let rule = Rule::new("label").with_max(3).at("/label");
+        let answer = AdminAnswer::method_not_allowed("GET").with_rule(&rule);
+
+        let document: Value = serde_json::from_str(&answer.body).unwrap();
+        assert_eq!(document["error"]["code"], "method_not_allowed");
+        assert_eq!(document["error"]["rule"], "label");
+        assert_eq!(document["error"]["values"]["max"], 3);
+        assert_eq!(document["error"]["field"], "/label");
+    }
 }

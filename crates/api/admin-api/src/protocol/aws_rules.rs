@@ -4,10 +4,11 @@
 use std::ops::RangeInclusive;
 
 use api_core::{ApiError, OperatorRefusal};
-use client::{bare_code, detail_of, parameter_of};
+use client::{bare_code, detail_of, parameter_of, without_aws_prefix};
 use queue_core::{QueueError, Quota};
 use types::{Reason, limits};
 
+use crate::protocol::call_rules;
 use crate::protocol::rule::Rule;
 
 /// A rule and the English sentence that states the rule.
@@ -18,6 +19,11 @@ pub(super) fn broken_by(refusal: &OperatorRefusal) -> Option<StatedRule> {
     let rule = refusal.reason.and_then(of_reason).or_else(|| of_quota(refusal));
     if rule.is_some() {
         return rule;
+    }
+
+    let sentence = without_aws_prefix(&refusal.message);
+    if let Some(rule) = call_rules::of_sentence(sentence) {
+        return Some((rule, sentence.to_owned()));
     }
 
     let code = bare_code(refusal.code);

@@ -43,6 +43,12 @@ pub(crate) fn with_broken_rule(body: String) -> String {
     document.to_string()
 }
 
+/// Returns the rule that a call's message about an invalid field states, if the rule is known.
+pub(crate) fn of_invalid_field(message: &str) -> Option<Rule> {
+    let field = field_of("invalid", message)?;
+    Some(of_field(&field, message)?.at(field))
+}
+
 fn of_field(field: &str, message: &str) -> Option<Rule> {
     Some(match field.rsplit('/').next()? {
         // The id of a topic's replay is a UUID instead.
@@ -53,18 +59,36 @@ fn of_field(field: &str, message: &str) -> Option<Rule> {
         "cron" => Rule::new("cron").with_detail(detail_of(message)),
         "timezone" => Rule::new("timezone"),
         "retention" => Rule::new("retention"),
+        "from_step" => Rule::new("from_step"),
         "from" | "to" => Rule::new("time"),
         _ => return None,
     })
 }
 
-/// Recognises the errors that have one fixed sentence.
-fn of_sentence(message: &str) -> Option<Rule> {
+/// Recognises an error by its sentence.
+pub(super) fn of_sentence(message: &str) -> Option<Rule> {
+    // This sentence names a time.
+    if message.starts_with("An EndingPoint pauses the subscription") {
+        return Some(Rule::new("replay_paused"));
+    }
+
     let rules = [
         (JobRefusal::OtherSignal.to_string(), Rule::new("signal_sent")),
         (JobRefusal::Undone.to_string(), Rule::new("undone")),
         (JobRefusal::KeyTaken.to_string(), Rule::new("unique_key_taken")),
         (JobRefusal::Expired.to_string(), Rule::new("job_expired")),
+        (JobRefusal::NoReplay.to_string(), Rule::new("operation_ended")),
+        (TopicError::NoArchive.to_string(), Rule::new("no_archive")),
+        (TopicError::NotReceiving.to_string(), Rule::new("not_receiving")),
+        (TopicError::ReplayRunning.to_string(), Rule::new("archive_in_use")),
+        (TopicError::ReplayEnding.to_string(), Rule::new("replay_ending")),
+        (
+            TopicError::TooManySubscriptions.to_string(),
+            Rule::new("topic_full"),
+        ),
+        (TopicError::TooLarge.to_string(), Rule::new("topic_full")),
+        (TopicError::NoSuchTopic.to_string(), Rule::new("no_topic")),
+        (TopicError::NoSuchSubscription.to_string(), Rule::new("no_topic")),
         (
             TopicError::StartsInFuture.to_string(),
             Rule::new("replay_in_future").at("/from"),

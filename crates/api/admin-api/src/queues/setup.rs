@@ -9,12 +9,13 @@ use broker::{Broker, BrokerError};
 use queue_core::QueueError;
 use serde_json::{Map, Value, json};
 use sqs_api::SqsApi;
-use types::limits::MAX_RECEIVE_COUNT;
+use types::limits::{MAX_RECEIVE_COUNT, QUEUE_NAME_BYTES_MAX};
 use types::{QueueKey, TenantId};
 
 use crate::protocol::answer::AdminAnswer;
 use crate::protocol::refusals::{invalid_field, refused};
 use crate::protocol::request_context::RequestContext;
+use crate::protocol::rule::Rule;
 use crate::state::account_calls::call_sqs;
 use crate::state::audit_log::{AuditLog, AuditNote};
 use crate::state::resolver::Resolver;
@@ -71,6 +72,7 @@ impl QueueSetup {
             return match max_receives {
                 Some(_) => Err(wrong_field(
                     DEAD_LETTER_FIELD,
+                    &Rule::new("required"),
                     "a maximum of receives needs a dead-letter queue",
                 )),
                 None => Ok(None),
@@ -80,9 +82,10 @@ impl QueueSetup {
         let Some(max_receives) = max_receives.filter(|count| MAX_RECEIVE_COUNT.contains(count)) else {
             let got = max_receives.map_or_else(|| "none".to_owned(), |count| count.to_string());
             let (least, most) = MAX_RECEIVE_COUNT.into_inner();
-            let rule =
+            let message =
                 format!("a dead-letter queue needs a maximum of {least} to {most} receives, got {got}");
-            return Err(wrong_field("/max_receives", &rule));
+            let rule = Rule::new("range").with_range(&MAX_RECEIVE_COUNT);
+            return Err(wrong_field("/max_receives", &rule, &message));
         };
 
         let mut name = self
@@ -90,8 +93,9 @@ impl QueueSetup {
             .name_in(&context.caller, key.tenant, given, Some(DEAD_LETTER_FIELD))?;
         let mut exists = self.exists(key.tenant, &name).await?;
         if !exists {
+            let rule = Rule::new("dead_letter_name").with_max(QUEUE_NAME_BYTES_MAX);
             name = setup::dead_letter_name(key.name.as_str(), &name)
-                .map_err(|rule| wrong_field(DEAD_LETTER_FIELD, &rule))?;
+                .map_err(|message| wrong_field(DEAD_LETTER_FIELD, &rule, &message))?;
             exists = self.exists(key.tenant, &name).await?;
         }
 
@@ -204,12 +208,13 @@ fn values(call: &SetupCall) -> String {
 }
 
 /// Builds the error for a body field that breaks `rule`.
-pub(crate) fn wrong_field(field: &str, rule: &str) -> AdminAnswer {
+pub(crate) fn wrong_field(field: &str, rule: &Rule, message: &str) -> AdminAnswer {
     let cause = format!("the field {field} is not valid");
     invalid_field(
         field,
-        rule,
+        message,
         cause,
         "correct the field, then send the request again",
     )
+    .with_rule(rule)
 }

@@ -16,6 +16,7 @@ use crate::checkup::SealKeyCheck;
 use crate::protocol::answer::AdminAnswer;
 use crate::protocol::caller::Caller;
 use crate::protocol::refusals::{conflict, invalid, refused};
+use crate::protocol::rule::Rule;
 use crate::state::audit_log::{AuditLog, AuditNote};
 use crate::state::server_state::{FromState, ServerState};
 
@@ -53,11 +54,12 @@ impl RoleStore {
         let usable = self.issuers.iter().filter(|issuer| issuer.takes_workloads());
         let usable = usable.map(|issuer| issuer.name()).collect::<Vec<_>>().join(", ");
         let remedy = "configure it with an audience in [[auth.issuers]], and restart each node";
-        Err(if usable.is_empty() {
-            invalid(message, cause, remedy)
+        let hint = if usable.is_empty() {
+            remedy.to_owned()
         } else {
-            invalid(message, cause, format!("use one of {usable}; or {remedy}"))
-        })
+            format!("use one of {usable}; or {remedy}")
+        };
+        Err(invalid(message, cause, hint).with_rule(&Rule::new("issuer").with_value(name)))
     }
 
     /// Fails if `more` additional roles would exceed the account's limit.
@@ -153,25 +155,28 @@ pub(crate) fn has_ended(records: &Operations, tenant: TenantId, name: &str, role
 /// access keys.
 pub(crate) fn refused_role(message: &str, tenant: TenantId, error: &BrokerError) -> AdminAnswer {
     let is = |refusal: QueueError| *error == BrokerError::Queue(refusal);
-    let (cause, hint) = if is(QueueError::KeyExists) {
+    let (rule, cause, hint) = if is(QueueError::KeyExists) {
         (
+            Rule::new("name_taken"),
             format!("account {tenant} has a role with this name"),
             "choose another name, or delete that role first",
         )
     } else if is(QueueError::NoSuchKey) {
         (
+            Rule::new("changed_meanwhile"),
             "the role was deleted or replaced at the same time".to_owned(),
             "try again",
         )
     } else if is(QueueError::TooManyKeys) {
         (
+            Rule::new("role_quota").with_max(ROLES_MAX),
             format!("account {tenant} would have more than {ROLES_MAX} roles"),
             "delete unused roles, or give one role several subjects",
         )
     } else {
         return refused(error);
     };
-    conflict("conflict", message.to_owned(), cause, hint)
+    conflict("conflict", message.to_owned(), cause, hint).with_rule(&rule)
 }
 
 fn target(tenant: TenantId, name: &str) -> String {

@@ -85,5 +85,6 @@ fn session_seconds_max(request: &RoleRequest, message: &str) -> Result<u32, Admi
                     most / 3_600
                 ),
             )
+            .with_rule(&Rule::new("session_length").with_range(&(least / 60..=most / 60)))
         })
 }

@@ -15,6 +15,7 @@ use crate::protocol::answer::{AdminAnswer, AdminError};
 use crate::protocol::caller::Caller;
 use crate::protocol::refusals::{invalid, invalid_field, nearest, not_found, refused};
 use crate::protocol::request_context::RequestContext;
+use crate::protocol::rule::Rule;
 use crate::state::server_state::{FromState, ServerState};
 
 /// Service that resolves the names in a request to accounts and queues.
@@ -219,10 +220,11 @@ fn other_account(tenant: TenantId, account: &str, field: Option<&str>) -> AdminA
     let cause = "a request is about the queues and topics of one account";
     let hint = "check the account, or give only the name";
 
-    match field {
+    let error = match field {
         Some(field) => invalid_field(field, message, cause, hint),
         None => invalid(message, cause, hint),
-    }
+    };
+    error.with_rule(&Rule::new("other_account").with_value(account))
 }
 
 fn no_dropped_messages(account: &str) -> AdminAnswer {

@@ -136,7 +136,12 @@ export function reason(fault) {
   // These codes cover many errors, so the server's English is more exact than the console's.
   const isGeneral = language == "en" && !rule && ["not_found", "job_conflict", "too_late"].includes(`${code}`);
   const key = [rule, code].find((name) => name && Object.hasOwn(w.errors, name));
-  if (!key || isGeneral) return serverSentence(fault);
+  if (!key || isGeneral) {
+    // A message in lower case names only what failed, unless it quotes the value. The cause then completes or replaces it.
+    const { message = "", cause } = fault;
+    const isWhole = !cause || /^\p{Lu}|\.$|, got /u.test(message);
+    return serverSentence({ message: isWhole ? message : /^\p{Lu}\p{Ll}* |\.$/u.test(cause) ? cause : `${message}, because ${cause}` });
+  }
   return say(word(w.errors, key), { ...values, detail: language == "en" ? values?.detail : null });
 }
 

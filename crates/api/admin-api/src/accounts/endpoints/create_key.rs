@@ -8,6 +8,7 @@ use crate::accounts::keys::{AccessKeys, key_expiry};
 use crate::accounts::labels::checked_label;
 use crate::accounts::scopes::checked_scopes;
 use crate::protocol::refusals::invalid;
+use crate::protocol::rule::Rule;
 use crate::routing::endpoint::{AdminAnswer, Call, Endpoint, Runs, StatusCode};
 use crate::state::resolver::Resolver;
 
@@ -32,16 +33,18 @@ impl Endpoint for CreateKey {
         } = call.body;
 
         let label = checked_label(label.as_deref())?;
-        let scopes = checked_scopes(&scopes, REFUSED)?;
+        let scopes = checked_scopes(&scopes, REFUSED).map_err(|error| error.at("/scopes"))?;
         if expires_in_seconds == Some(0) {
             return Err(invalid(
                 REFUSED,
                 "a key must be valid for at least 1 second",
                 "leave out the time for a key that never expires",
-            ));
+            )
+            .with_rule(&Rule::new("lifetime").at("/expires_in_seconds")));
         }
 
-        let expires = key_expiry(broker, expires_in_seconds)?;
+        let expires =
+            key_expiry(broker, expires_in_seconds).map_err(|error| error.at("/expires_in_seconds"))?;
         access_keys
             .make_key(caller, tenant, scopes, expires, label, &call.query.host)
             .await

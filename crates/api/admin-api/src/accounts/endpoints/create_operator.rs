@@ -104,9 +104,10 @@ fn expiry(broker: &Broker, seconds: Option<u64>) -> Result<Option<WallTime>, Adm
             "the operator cannot be created",
             "an operator must be valid for at least 1 second",
             "leave out the time for an operator that never expires",
-        ));
+        )
+        .with_rule(&Rule::new("lifetime").at("/expires_in_seconds")));
     }
-    expiry_after(broker, "operator", seconds)
+    expiry_after(broker, "operator", seconds).map_err(|error| error.at("/expires_in_seconds"))
 }
 
 /// Returns the detail text of the audit note for a new operator.
@@ -156,28 +157,33 @@ fn accounts(
             "the role backup cannot be limited to accounts",
             "a backup contains all accounts",
             "name no account",
-        )),
+        )
+        .with_rule(&Rule::new("all_accounts").at("/tenants"))),
         (Role::Admin, _) => Err(invalid(
             "an admin cannot be limited to accounts",
             "the role admin manages all accounts",
             "name no account, or choose the role operator",
-        )),
+        )
+        .with_rule(&Rule::new("all_accounts").at("/tenants"))),
         (Role::Viewer | Role::Operator, given) => Err(invalid(
             format!("the role {role} needs 1 to {ACCOUNTS_MAX} accounts"),
             format!("{given} were given"),
             r#""tenants": ["acme"]"#,
-        )),
+        )
+        .with_rule(&Rule::new("some_accounts").with_max(ACCOUNTS_MAX).at("/tenants"))),
     }
 }
 
 fn refusal(name: &str, error: &BrokerError) -> AdminAnswer {
-    let (cause, hint) = if *error == QueueError::KeyExists.into() {
+    let (rule, cause, hint) = if *error == QueueError::KeyExists.into() {
         (
+            Rule::new("name_taken").with_value(name).at("/name"),
             "an operator with this name exists".to_owned(),
             "choose another name, or remove that operator first",
         )
     } else if *error == QueueError::TooManyKeys.into() {
         (
+            Rule::new("operator_quota").with_max(OPERATORS_MAX),
             format!("the server has reached its limit of {OPERATORS_MAX} operators"),
             "remove unused operators",
         )
@@ -192,5 +198,5 @@ fn refusal(name: &str, error: &BrokerError) -> AdminAnswer {
         hint: hint.to_owned(),
         retryable: false,
     };
-    AdminAnswer::refused(StatusCode::CONFLICT, &error)
+    AdminAnswer::breaking(StatusCode::CONFLICT, &error, &rule)
 }

@@ -7,6 +7,7 @@ use broker::Broker;
 
 use crate::accounts::keys::{AccessKeys, key_expiry, lifetime_seconds};
 use crate::protocol::refusals::invalid_field;
+use crate::protocol::rule::Rule;
 use crate::routing::endpoint::{AdminAnswer, Call, Endpoint, StatusCode};
 
 impl Endpoint for RotateKey {
@@ -21,18 +22,20 @@ impl Endpoint for RotateKey {
         let (tenant, old) = access_keys.find_key(&id)?;
 
         let now = broker.wall_now();
-        let grace = key_expiry(broker, Some(call.body.grace_seconds))?;
+        let grace =
+            key_expiry(broker, Some(call.body.grace_seconds)).map_err(|error| error.at("/grace_seconds"))?;
         let chosen = call.body.expires_in_seconds;
         let lifetime = chosen.or_else(|| lifetime_seconds(&old));
-        let expires = key_expiry(broker, lifetime)?;
+        let expires = key_expiry(broker, lifetime).map_err(|error| error.at("/expires_in_seconds"))?;
 
         if lifetime == Some(0) {
             return Err(invalid_field(
-                "expires_in_seconds",
+                "/expires_in_seconds",
                 "The lifetime of the new key must be at least 1 second, got 0.",
                 "the new key would have expired already",
                 "give the new key a lifetime: --expires 90d, or expires_in_seconds in the API",
-            ));
+            )
+            .with_rule(&Rule::new("lifetime")));
         }
 
         // A chosen lifetime must outlast the grace period. An expired key has no grace period.
@@ -43,7 +46,7 @@ impl Endpoint for RotateKey {
             && !has_expired
         {
             return Err(invalid_field(
-                "expires_in_seconds",
+                "/expires_in_seconds",
                 format!(
                     "The lifetime of the new key must be longer than the grace period of {}, got {}.",
                     duration(grace_seconds),
@@ -51,7 +54,7 @@ impl Endpoint for RotateKey {
                 ),
                 "the new key would expire before the grace period ends",
                 "make --expires longer than --grace, which is 1d by default; in the API, expires_in_seconds and grace_seconds",
-            ));
+            ).with_rule(&Rule::new("grace_period")));
         }
 
         // Rotation never extends the lifetime of the old key.

@@ -21,6 +21,7 @@ use crate::jobs::row::job_state;
 use crate::protocol::caller::Caller;
 use crate::protocol::refusals::{invalid, refused};
 use crate::protocol::request_context::RequestContext;
+use crate::protocol::rule::Rule;
 use crate::routing::endpoint::{Access, AdminAnswer, Call, Endpoint};
 use crate::sampler::Sampler;
 use crate::state::lookups::Lookups;
@@ -75,11 +76,10 @@ impl Endpoint for Find {
         let text = text.as_str();
         if !(1..=TEXT_BYTES_MAX).contains(&text.len()) {
             let cause = format!("text must have 1 to {TEXT_BYTES_MAX} bytes");
-            return Err(invalid(
-                "there is nothing to search for",
-                cause,
-                "give a name or an id",
-            ));
+            return Err(
+                invalid("there is nothing to search for", cause, "give a name or an id")
+                    .with_rule(&Rule::new("search_text").with_max(TEXT_BYTES_MAX)),
+            );
         }
 
         let question = FindQuestion {

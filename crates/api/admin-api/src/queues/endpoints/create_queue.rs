@@ -4,7 +4,9 @@ pub(crate) use admin_model::queues::CreateQueue;
 use admin_model::queues::SetupOutcome;
 use admin_model::queues::setup::{SetupGoal, parse_name, typed_name};
 use types::QueueKey;
+use types::limits::QUEUE_NAME_BYTES_MAX;
 
+use crate::protocol::rule::Rule;
 use crate::queues::setup::{QueueSetup, wrong_field};
 use crate::routing::endpoint::{Access, AdminAnswer, Call, Endpoint};
 use crate::state::resolver::Resolver;
@@ -22,8 +24,9 @@ impl Endpoint for CreateQueue {
         let tenant = resolver.own_account(&context.caller, &call.path.tenant)?;
 
         let name = resolver.name_in(&context.caller, tenant, &wanted.name, Some(NAME_FIELD))?;
-        let name =
-            parse_name(&typed_name(&name, wanted.fifo)).map_err(|rule| wrong_field(NAME_FIELD, &rule))?;
+        let rule = Rule::new("name").with_max(QUEUE_NAME_BYTES_MAX);
+        let name = parse_name(&typed_name(&name, wanted.fifo))
+            .map_err(|message| wrong_field(NAME_FIELD, &rule, &message))?;
         let key = QueueKey { tenant, name };
 
         let dead_letters = setup

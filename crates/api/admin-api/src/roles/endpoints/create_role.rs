@@ -33,7 +33,9 @@ impl Endpoint for CreateRole {
         let tenant = resolver.own_account(caller, &call.path.tenant)?;
         let name = &call.body.name;
         let role = checked_role(&call.body, REFUSED, broker.wall_now())?;
-        role_store.require_workload_issuer(&role.issuer, REFUSED)?;
+        role_store
+            .require_workload_issuer(&role.issuer, REFUSED)
+            .map_err(|error| error.at("/issuer"))?;
 
         // Check for a missing account or duplicate role here, because a dry run stops before the write that would
         // detect either. Catch up first, because another node may have just created the account or deleted the role.
@@ -44,7 +46,7 @@ impl Endpoint for CreateRole {
             return Err(refused(&QueueError::NoSuchTenant.into()));
         }
         if now.role(tenant, name).is_some() {
-            return Err(refused_role(REFUSED, tenant, &QueueError::KeyExists.into()));
+            return Err(refused_role(REFUSED, tenant, &QueueError::KeyExists.into()).at("/name"));
         }
 
         role_store.require_role_capacity(tenant, 1, REFUSED)?;

@@ -15,6 +15,7 @@ use serde_json::value::to_raw_value;
 
 use crate::access::directory::Directory;
 use crate::protocol::answer::encode;
+use crate::protocol::call_rules;
 use crate::protocol::refusals::{invalid, refused};
 use crate::routing::endpoint::{Access, AdminAnswer, Call, Endpoint};
 use crate::schedules::detail::{detail, find};
@@ -50,8 +51,14 @@ impl Endpoint for EditSchedule {
         let (key, old) = find(resolver, broker, context, &call.path).await?;
         let body = merged(&old.definition, call.body);
         let read = rest.read_schedule(&key, &old.name, &body);
-        let (name, mut definition) =
-            read.map_err(|error| refuse(&error.to_string(), "correct the field and try again"))?;
+        let (name, mut definition) = read.map_err(|error| {
+            let cause = error.to_string();
+            let rejection = refuse(&cause, "correct the field and try again");
+            match call_rules::of_invalid_field(&cause) {
+                Some(rule) => rejection.with_rule(&rule),
+                None => rejection,
+            }
+        })?;
 
         let rejection = timing_rejection(broker, &key, &name, &definition.timing).await;
         if let Some(reason) = rejection.map_err(|error| refused(&error))? {

@@ -60,7 +60,8 @@ impl Endpoint for CreateWebhook {
                 "the webhook exists".to_owned(),
                 "the topic already has a plain webhook with this URL".to_owned(),
                 "edit that webhook, or remove it first",
-            ));
+            )
+            .with_rule(&Rule::new("webhook_exists").at("/url")));
         }
 
         // Validate first, so that a rejected attribute leaves no webhook behind.

@@ -7,6 +7,7 @@ pub(crate) use admin_model::topics::ResendConfirmation;
 use broker::Broker;
 
 use crate::protocol::refusals::{conflict, not_found, refused};
+use crate::protocol::rule::Rule;
 use crate::routing::endpoint::{Access, AdminAnswer, Call, Endpoint};
 use crate::state::audit_log::{AuditLog, AuditNote};
 use crate::topics::subscriptions::TopicFinder;
@@ -38,7 +39,8 @@ impl Endpoint for ResendConfirmation {
                 ),
                 "the subscription is already confirmed, or needs no confirmation".to_owned(),
                 "check the state of the subscription",
-            ));
+            )
+            .with_rule(&Rule::new("not_pending")));
         };
         broker
             .change_topic(key, step)
