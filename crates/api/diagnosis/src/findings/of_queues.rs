@@ -270,9 +270,7 @@ fn outlook(queue: &SampledQueue, sample: &Sample) -> Option<Finding> {
         | OutlookState::Limited
         | OutlookState::Quiet
         | OutlookState::Idle
-        | OutlookState::KeepsUp => {
-            return None;
-        }
+        | OutlookState::KeepsUp => return None,
     };
 
     Some(Finding::new(

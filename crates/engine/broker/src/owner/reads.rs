@@ -231,15 +231,7 @@ impl<R> Owner<R> {
     /// Returns the requested view of the state.
     pub(super) fn read_local(&mut self, read: LocalRead) -> Reply {
         match read {
-            LocalRead::Queues => {
-                // Time passes even without entries, so the elapsed time is part of the cache key.
-                let since = self.clock.now(self.monotonic).since(self.partition.clock());
-                let mut last = std::mem::take(&mut self.shown.queues);
-                let shown = last.at((self.index, since), || self.queue_views(None, usize::MAX));
-                self.shown.queues = last;
-                Reply::Queues(shown)
-            }
-
+            LocalRead::Queues => self.all_queues(),
             LocalRead::QueuesAfter(after) => {
                 let queues = self.queue_views(after.as_ref(), PAGE_QUEUES);
                 Reply::Queues(SharedView(Arc::new(queues)))
@@ -308,6 +300,15 @@ impl<R> Owner<R> {
                 Reply::Received(job.and_then(|(_, slot)| self.show(slot?)).into_iter().collect())
             }
         }
+    }
+
+    fn all_queues(&mut self) -> Reply {
+        // Time passes even without entries, so the elapsed time is part of the cache key.
+        let since = self.clock.now(self.monotonic).since(self.partition.clock());
+        let mut last = std::mem::take(&mut self.shown.queues);
+        let shown = last.at((self.index, since), || self.queue_views(None, usize::MAX));
+        self.shown.queues = last;
+        Reply::Queues(shown)
     }
 
     fn read_archive(&self, key: &TopicKey, read: ArchiveRead) -> Reply {

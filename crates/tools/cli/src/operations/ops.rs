@@ -152,13 +152,6 @@ fn share_done(operation: &Progress) -> String {
     parts.join(", ")
 }
 
-fn state(operation: &Progress) -> String {
-    match &operation.stopped_by {
-        Some(actor) => format!("{} by {actor}", operation.state),
-        None => operation.state.to_string(),
-    }
-}
-
 /// Returns the amount done and the total. An account move is measured in bytes, and other operations in messages or
 /// jobs.
 fn amounts(operation: &Progress) -> [String; 2] {
@@ -233,11 +226,12 @@ fn list(
     Ok(table(&list.operations))
 }
 
-/// Returns the state of an operation, or the reason that a running operation makes no progress.
+/// Returns the state of an operation, with the operator who stopped it, or the reason that it makes no progress.
 fn state(operation: &Progress) -> String {
-    match &operation.waiting_for {
-        Some(wait) => format!("waiting for {wait}"),
-        None => operation.state.to_string(),
+    match (&operation.waiting_for, &operation.stopped_by) {
+        (Some(wait), _) => format!("waiting for {wait}"),
+        (None, Some(actor)) => format!("{} by {actor}", operation.state),
+        (None, None) => operation.state.to_string(),
     }
 }
 

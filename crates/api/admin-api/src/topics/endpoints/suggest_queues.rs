@@ -30,6 +30,7 @@ impl Endpoint for SuggestQueues {
                 queue: None,
                 exists: false,
                 names: Vec::new(),
+                total: 0,
             });
         }
 

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use queue_core::{ClientNotes, Note, OperatorChange, SAFE_DEFAULTS_LEVEL};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use crate::capacity::WriteScope;
 use crate::handle::broker::Broker;
@@ -12,7 +12,7 @@ use crate::protocol::BrokerError;
 
 /// Time for which notes are collected before they are written. It limits the writes that a flood of calls can cause.
 const WRITE_DELAY: Duration = Duration::from_millis(250);
-/// Delay after a write that failed.
+/// Delay after a write that failed, unless a caller waits for the notes.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Maximum time that a caller waits for the pending notes to be written.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
@@ -36,7 +36,7 @@ impl Broker {
 
             if let Err(error) = written {
                 tracing::debug!(%error, "audit notes about clients' calls are not written yet");
-                sleep(RETRY_DELAY).await;
+                drop(timeout(RETRY_DELAY, pending.awaited.notified()).await);
                 pending.arrived.notify_one();
             }
         }
