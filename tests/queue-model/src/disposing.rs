@@ -45,7 +45,11 @@ pub fn command(queue: QueueId, seed: u64, id: TaskId, model: &Model) -> Command 
         listed.retain(|_| rng.percent(40));
         // The second time it is gone.
         listed.extend(listed.first().copied().filter(|_| rng.percent(20)));
-        ChosenMessages::Listed(listed)
+        if seed.is_multiple_of(3) {
+            ChosenMessages::ListedInAnyState(listed)
+        } else {
+            ChosenMessages::Listed(listed)
+        }
     } else {
         let leading: Vec<_> = messages.iter().map_while(known).collect();
         let last = leading.get(rng.index(2 * leading.len() + 1));

@@ -2,7 +2,7 @@
 
 use queue_core::{
     ChosenMessages, Context, Disposal, DisposalAction, DisposalRefusal, LossCause, Origins, Outcome,
-    QueueError, Selection, TaskFailure, TaskStatus, legacy,
+    QueueError, SAFE_DEFAULTS_LEVEL, Selection, TaskFailure, TaskStatus, legacy,
 };
 use types::{QueueId, QueueKey, Sequence, Slot};
 
@@ -30,7 +30,8 @@ impl Model {
         id: QueueId,
         disposal: &Disposal,
     ) -> Result<Outcome, QueueError> {
-        if self.level < legacy::LEVEL_15 {
+        let takes_in_flight = matches!(disposal.chosen, ChosenMessages::ListedInAnyState(_));
+        if self.level < legacy::LEVEL_15 || (takes_in_flight && self.level < SAFE_DEFAULTS_LEVEL) {
             return Err(QueueError::LevelTooLow);
         }
         let is_it = |queue: &super::Queue| queue.id == id && id == disposal.incarnation;
@@ -55,7 +56,6 @@ impl Model {
         let deletes = disposal.action == DisposalAction::Delete;
         match &disposal.chosen {
             ChosenMessages::Listed(messages) | ChosenMessages::ListedInAnyState(messages) => {
-                let takes_in_flight = matches!(disposal.chosen, ChosenMessages::ListedInAnyState(_));
                 let take = |message: &(Sequence, Slot)| {
                     let taken =
                         self.take_listed(context, source, *message, destination, deletes, takes_in_flight);

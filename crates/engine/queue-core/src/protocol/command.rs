@@ -279,6 +279,12 @@ impl Command {
                 SAFE_DEFAULTS_LEVEL
             }
             Self::Dispose { disposal, .. } if disposal.takes_in_flight() => SAFE_DEFAULTS_LEVEL,
+            Self::Job { call, .. }
+                if matches!(call.step, JobChange::IfAt { .. } | JobChange::Rewind { .. }) =>
+            {
+                SAFE_DEFAULTS_LEVEL
+            }
+            Self::Workflow { call, .. } if call.position.is_some() => SAFE_DEFAULTS_LEVEL,
             Self::CreateQueue { .. }
             | Self::DeleteQueue { .. }
             | Self::SetQueueAttributes { .. }

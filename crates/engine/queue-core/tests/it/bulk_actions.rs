@@ -5,7 +5,7 @@ use job_core::{Action, Failure, FailureClass, Filter, ReplayPlan, State, Word};
 use queue_core::{
     ACCOUNT_BULKS_MAX, BULK_SILENCE_MILLIS, BULKS_MAX, BulkChange, BulkDetails, BulkKind, BulkPlan,
     BulkProgress, BulkStatus, Command, JobCall, JobChange, OperatorChange, Partition, QueueError,
-    WorkerReport, legacy,
+    SAFE_DEFAULTS_LEVEL, WorkerReport, legacy,
 };
 use types::{MessageId, QueueId, WallTime};
 
@@ -43,6 +43,18 @@ fn report(id: u8, status: BulkStatus) -> Command {
     )
 }
 
+fn detailed_progress() -> BulkProgress {
+    BulkProgress {
+        done: 3,
+        skipped: 1,
+        status: BulkStatus::Completed,
+        details: Some(Box::new(BulkDetails {
+            requested: 2,
+            skips: [("gone".into(), 1)].into(),
+        })),
+    }
+}
+
 pub(crate) fn examples() -> Vec<(&'static str, Command)> {
     let step = JobChange::IfUnchanged {
         stamp: 77,
@@ -55,6 +67,10 @@ pub(crate) fn examples() -> Vec<(&'static str, Command)> {
             "operate-bulk-report",
             report(1, BulkStatus::Refused("full".into())),
         ),
+        (
+            "operate-bulk-report-details",
+            change(1, BulkChange::Report(detailed_progress())),
+        ),
         ("operate-bulk-cancel", change(1, BulkChange::Cancel)),
         ("job-if-unchanged", command(QueueId(7), 0, step)),
     ]
@@ -65,6 +81,15 @@ pub(crate) fn partition() -> Partition {
     let mut queue = JobQueue::at_level(legacy::LEVEL_21, false, false);
     exhaust(&mut queue, 0, &["first", "second"], "it broke");
     queue.node.apply(&start(1)).outcome.unwrap();
+    queue.node.partition
+}
+
+/// Returns a state with a record that has the reasons of its skips.
+pub(crate) fn partition_with_details() -> Partition {
+    let mut queue = JobQueue::at_level(SAFE_DEFAULTS_LEVEL, false, false);
+    for command in [start(1), change(1, BulkChange::Report(detailed_progress()))] {
+        queue.node.apply(&command).outcome.unwrap();
+    }
     queue.node.partition
 }
 
@@ -218,15 +243,7 @@ fn a_bulk_action_without_reports_is_interrupted_and_frees_its_slot() {
 
 #[test]
 fn the_reasons_of_skips_need_their_level_and_survive_a_restart() {
-    let progress = BulkProgress {
-        done: 3,
-        skipped: 1,
-        status: BulkStatus::Completed,
-        details: Some(Box::new(BulkDetails {
-            requested: 2,
-            skips: [("gone".into(), 1)].into(),
-        })),
-    };
+    let progress = detailed_progress();
     let detailed = change(1, BulkChange::Report(progress.clone()));
 
     let mut old = JobQueue::at_level(legacy::LEVEL_21, false, false);

@@ -3,7 +3,8 @@
 use job_core::{State, Word};
 use queue_core::{
     ACTION_IDS_MAX, ActionAttempt, ActionRepeat, ActionStep, Command, JobCall, JobChange, JobPosition,
-    OperatorChange, PartValue, QueueError, Quotas, SAFE_DEFAULTS_LEVEL, WorkflowCall, WorkflowStep,
+    OperatorChange, PartValue, Partition, QueueError, Quotas, SAFE_DEFAULTS_LEVEL, WorkflowCall,
+    WorkflowStep,
 };
 use types::{QueueId, TenantId};
 
@@ -74,6 +75,19 @@ pub(crate) fn examples() -> [(&'static str, Command); 4] {
         ("job-if-at", discard(QueueId(7), &position)),
         ("workflow-signal-at", signal(QueueId(7), &position)),
     ]
+}
+
+/// Returns a state with the ids of a finished and of an unfinished action, for the golden snapshot.
+pub(crate) fn partition() -> Partition {
+    let mut queue = JobQueue::at_level(SAFE_DEFAULTS_LEVEL, false, false);
+    for command in [
+        record("ana", 1, 3, ActionStep::Begin),
+        record("ana", 1, 3, ActionStep::Finish),
+        record("bob", 2, 4, ActionStep::Begin),
+    ] {
+        queue.node.apply(&command).outcome.unwrap();
+    }
+    queue.node.partition
 }
 
 fn begin(queue: &mut JobQueue, operator: &str, id: u128, nonce: u8) -> Option<ActionRepeat> {

@@ -14,7 +14,7 @@ use crate::runner::restored;
 use queue_model::steps::key;
 
 /// Returns one command of each form, for the golden files.
-pub(crate) fn examples() -> [(&'static str, Command); 2] {
+pub(crate) fn examples() -> [(&'static str, Command); 3] {
     let listed = ChosenMessages::Listed(vec![(Sequence(7), Slot(3)), (Sequence(300), Slot(0))]);
     let matching = matching(300, Origins::Among([key(1)].into()), Some(50));
     [
@@ -25,6 +25,14 @@ pub(crate) fn examples() -> [(&'static str, Command); 2] {
         (
             "dispose-matching",
             dispose(QueueId(2), DisposalAction::Delete, matching),
+        ),
+        (
+            "dispose-in-any-state",
+            dispose(
+                QueueId(2),
+                DisposalAction::Delete,
+                ChosenMessages::ListedInAnyState(vec![(Sequence(7), Slot(3))]),
+            ),
         ),
     ]
 }

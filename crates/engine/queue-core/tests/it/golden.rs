@@ -119,6 +119,12 @@ fn a_snapshot_keeps_its_bytes() {
         ),
         ("snapshot-5-placement.hex", crate::placement::partition()),
         ("snapshot-5-bulk.hex", crate::bulk_actions::partition()),
+        (
+            "snapshot-5-bulk-details.hex",
+            crate::bulk_actions::partition_with_details(),
+        ),
+        ("snapshot-5-action-ids.hex", crate::confirmed_actions::partition()),
+        ("snapshot-5-client-notes.hex", crate::client_notes::partition()),
         ("snapshot-5-hosting.hex", crate::marks::partition()),
         ("snapshot-5-operators.hex", partition_with_operator()),
         ("snapshot-5-output.hex", crate::successes::partition_with_output()),
@@ -175,7 +181,18 @@ fn only_the_commands_of_a_new_leader_are_proposed_below_the_baseline() {
     for (name, command) in entries().into_iter().chain(later_examples::all()) {
         let expected = match name {
             "add-seal-key" | "set-limits" | "raise-level" => 0,
-            "operate-sign-out" | "operate-keep-dropped" | "trim-dropped" => SAFE_DEFAULTS_LEVEL,
+            "operate-sign-out"
+            | "operate-keep-dropped"
+            | "trim-dropped"
+            | "operate-record-action"
+            | "operate-change-quotas"
+            | "operate-client-notes"
+            | "operate-bulk-report-details"
+            | "dispose-in-any-state"
+            | "job-if-at"
+            | "job-rewind"
+            | "job-rewind-if-at"
+            | "workflow-signal-at" => SAFE_DEFAULTS_LEVEL,
             _ => BASELINE,
         };
         assert_eq!(command.level(), expected, "{name}");

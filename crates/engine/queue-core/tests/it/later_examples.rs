@@ -25,6 +25,8 @@ pub(crate) fn all() -> Vec<(&'static str, Command)> {
     all.extend(crate::origins::examples());
     all.extend(crate::sign_outs::examples());
     all.extend(crate::confirmed_actions::examples());
+    all.extend(crate::client_notes::examples());
+    all.extend(crate::rewinds::examples());
     all.extend(crate::lease_changes::examples());
     all.extend(crate::archives::stored::examples());
     all.extend(crate::dropped::examples());
