@@ -1,10 +1,12 @@
 //! Makes single requests to the control port, and converts error responses to failures.
 
+use std::cell::Cell;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use admin_model::error::AdminError;
 use bytes::Bytes;
+use client::jobs::encode;
 use client::{CallError, Endpoint, Method, reason_of};
 use http::{HeaderMap, HeaderValue, Response, StatusCode};
 use serde::Deserialize;
@@ -26,6 +28,11 @@ pub(super) const UNKNOWN_PATH_HINT: &str =
 
 /// Whether the user has confirmed an action that is not sent yet.
 static IS_ACTION_CONFIRMED: AtomicBool = AtomicBool::new(false);
+
+thread_local! {
+    /// The condition of the next write, as the value of the header `Holdfast-Expect`.
+    static CONDITION: Cell<Option<HeaderValue>> = const { Cell::new(None) };
+}
 
 /// The body of an error response.
 #[derive(Deserialize)]
@@ -95,6 +102,14 @@ pub(crate) fn expect_confirmed_action() {
     IS_ACTION_CONFIRMED.store(true, Ordering::Relaxed);
 }
 
+/// Runs `write`, whose first write to the admin API is rejected unless its subject still has these fields.
+pub(crate) fn if_unchanged<T>(fields: &Value, write: impl FnOnce() -> T) -> T {
+    CONDITION.set(encode(&fields.to_string()).parse().ok());
+    let written = write();
+    CONDITION.set(None);
+    written
+}
+
 /// Returns a new id if the request is the action that the user has confirmed.
 fn action_id(method: &Method) -> Option<HeaderValue> {
     if matches!(method, Method::Get) || !IS_ACTION_CONFIRMED.swap(false, Ordering::Relaxed) {
@@ -117,6 +132,12 @@ fn exchange(
     }
     if let (Ok(request), Some(id)) = (&mut request, action_id(&method)) {
         request.headers_mut().insert("idempotency-key", id);
+    }
+    if !matches!(method, Method::Get)
+        && !dry_run::is_dry_run()
+        && let (Ok(request), Some(condition)) = (&mut request, CONDITION.take())
+    {
+        request.headers_mut().insert("holdfast-expect", condition);
     }
 
     let answer = request.map_err(|error| error.to_string());

@@ -10,6 +10,7 @@ use serde_json::json;
 use super::fields::merge;
 use super::held_groups;
 use super::printed::Output;
+use crate::connection::control::if_unchanged;
 use crate::connection::session::{Session, confirm};
 use crate::display::output::counted;
 use crate::display::time::{exact, seconds};
@@ -71,7 +72,12 @@ impl Limits {
         } else if self.has_changes() {
             let present = session.rest_fetch::<ShowLimits>(&path, &Nothing {})?.limits;
             self.confirm_quarantine(session, &queue, present.quarantine_seconds)?;
-            session.rest_send::<SetLimits>(&path, &Nothing {}, &self.applied_to(present))?;
+
+            // The call replaces all limits, so it would erase a limit that somebody else has set since the read.
+            let wanted = self.applied_to(present);
+            if_unchanged(&json!(present), || {
+                session.rest_send::<SetLimits>(&path, &Nothing {}, &wanted)
+            })?;
         }
 
         let mut limits = session.rest_fetch::<ShowLimits>(&path, &Nothing {})?;
