@@ -48,6 +48,35 @@ fn visible(admin: &Admin) -> Result<Value> {
     Ok(admin.get("/queues/000000000000/orders")?["visible"].clone())
 }
 
+/// Checks that a condition and an id hold through `relayer`, and that `other` knows the id. The account must have the
+/// quarantined job `job` in the queue `exports`; the job stays there.
+pub(crate) fn check_condition_and_id(relayer: &Admin, other: &Admin, account: &str, job: &str) -> Result<()> {
+    let discard = format!("POST /tenants/{account}/jobs/exports/{job}/discard");
+    let outdated = expecting(relayer, &json!({ "state": "queued" }));
+    let error = rejected(&outdated, &discard, &json!({}), (412, "changed"))?;
+    assert_eq!(error["current"]["state"], "quarantined");
+
+    let sqs = format!("/tenants/{account}/sqs");
+    relayer.post(&format!("{sqs}/CreateQueue"), json!({ "QueueName": "once" }))?;
+    let request = format!("POST {sqs}/SendMessage");
+    let input = json!({ "QueueUrl": "once", "MessageBody": "one" });
+    let once = |admin: &Admin| with_id(&expecting(admin, &json!({ "messages": 0 })), "one");
+    let first = once(relayer).call(&request, input.clone())?;
+
+    // Only the instance that has performed the action knows the first response.
+    for admin in [relayer, other] {
+        let (status, repeated) = once(admin).try_call(&request, &input)?;
+        ensure!(
+            repeated == first || repeated["error"]["code"] == "already_done",
+            "{status} {repeated}"
+        );
+    }
+    assert_eq!(relayer.get(&format!("/queues/{account}/once"))?["messages"], 1);
+
+    relayer.post(&format!("{sqs}/DeleteQueue"), json!({ "QueueUrl": "once" }))?;
+    Ok(())
+}
+
 #[test]
 fn an_action_on_a_job_that_has_moved_on_is_rejected() -> Result<()> {
     let server = Server::dev()?;

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use super::account::{Account, QUEUE};
 use super::deployment::{launch, metric};
 use crate::fixtures::dead_letters::sort_out;
+use crate::server::admin::confirmed_actions::check_condition_and_id;
 
 /// The paths that list something of all partitions.
 const LISTS: [&str; 11] = [
@@ -89,6 +90,8 @@ fn every_instance_shows_and_manages_all_partitions() -> Result<()> {
     check_rights(relayer)?;
     check_long_answers(relayer, &accounts[1])?;
     check_operations(relayer)?;
+    let other = &instances[(instances.relayer(1)? + 1) % 3];
+    check_condition_and_id(&relayer.admin(), &other.admin(), "team1", "of-team1")?;
     check_definitions(&instances)?;
     check_move(&instances, &accounts[3])
 }

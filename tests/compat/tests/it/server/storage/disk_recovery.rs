@@ -109,6 +109,11 @@ fn a_purge_frees_a_disk_that_another_program_has_filled() -> Result<()> {
         "SendMessage",
         json!({ "QueueUrl": "other", "MessageBody": "kept" }),
     )?;
+    sqs.create_queue("small", json!({}))?;
+    sqs.call(
+        "SendMessage",
+        json!({ "QueueUrl": "small", "MessageBody": "purged" }),
+    )?;
     send_backlog(&server, "purged", 30)?;
 
     let filler = server.data_dir().join("filler");
@@ -117,6 +122,14 @@ fn a_purge_frees_a_disk_that_another_program_has_filled() -> Result<()> {
         "the disk is not full"
     );
     server.wait_for_metric("holdfast_disk_short", |short| short == 1)?;
+
+    // An operator's purge must also store its id.
+    let confirmed = server.admin().header("idempotency-key", "purge");
+    confirmed.post(
+        "/tenants/000000000000/sqs/PurgeQueue",
+        json!({ "QueueUrl": "small" }),
+    )?;
+    ensure!(sqs.receive("small", 30)?.is_empty());
 
     sqs.call("PurgeQueue", json!({ "QueueUrl": QUEUE }))?;
     let input = json!({ "QueueUrl": QUEUE, "MessageBody": "after" });
