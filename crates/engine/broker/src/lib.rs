@@ -32,10 +32,11 @@ pub use capacity::{
 };
 pub use encryption::{DecryptError, Encryption, KeyWrap, Keyring};
 pub use handle::{
-    Actor, ArchivedMessage, AttemptCount, AuditedChange, Broker, DamagedContent, DeadLetterOwners,
-    ForwardingNode, FoundMessages, FrozenContent, FrozenState, JobContent, Listing, PEEK_BYTES_MAX, PartPage,
-    PeekedMessage, ReceiveOptions, ReceivedBatch, Retry, Right, Take, collect_changes, dry_run, has_written,
-    job_position, must_repeat, rejection_texts, schedule_changes, track_call, with_job_position,
+    Actor, ArchivedMessage, AttemptCount, AuditedChange, BEFORE_OPERATION_ID, Broker, DamagedContent,
+    DeadLetterOwners, ForwardingNode, FoundMessages, FrozenContent, FrozenState, JobContent, Listing,
+    OPERATION_STARTED, PEEK_BYTES_MAX, PartPage, PeekedMessage, ReceiveOptions, ReceivedBatch, Retry, Right,
+    Take, collect_changes, dry_run, has_written, job_position, must_repeat, rejection_texts,
+    schedule_changes, start_detail, track_call, with_job_position,
 };
 pub use maintenance::{OsProcess, Peers, Process, Work};
 pub use offline::{

@@ -202,7 +202,8 @@ impl AccessKeys {
             id: id.into(),
             label: label.map(Box::from),
         };
-        self.audit.change(caller, note, change).await
+        let differs = old.as_deref() != label;
+        self.audit.change_setting(caller, note, change, differs).await
     }
 }
 

@@ -20,7 +20,7 @@ pub(super) enum Api {
 pub(super) struct Action {
     /// The route's name in the table of its API.
     pub(super) route: &'static str,
-    /// The action's name in the audit log.
+    /// The action's name. The audit log shows the name only for a rejection, so only if the action destroys something.
     pub(super) name: &'static str,
     /// The object that a condition describes, or the reason that there is none.
     pub(super) subject: Result<Subject, &'static str>,
@@ -251,7 +251,7 @@ impl Action {
         match (self.route, body["action"].as_str()) {
             ("ActOnJobs", Some("cancel")) => Some("jobs.cancel"),
             ("ActOnJobs", Some("discard")) => Some("jobs.discard"),
-            ("ActOnJobs", Some(_)) => None,
+            ("ActOnJobs", _) => None,
             _ => Some(self.name),
         }
     }

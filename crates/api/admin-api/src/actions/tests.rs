@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use admin_model::accounts::audit::ACTIONS;
 use http::Method;
 use serde_json::{Value, json};
 
@@ -163,4 +164,20 @@ fn a_condition_can_name_only_the_fields_of_its_subject() {
 
     let nested = unknown(Subject::Job, json!({ "waiting_for": { "nme": "" } }));
     assert_eq!(nested.as_deref(), Some("waiting_for.nme"));
+}
+
+#[test]
+fn every_rejection_is_noted_under_a_listed_code() {
+    let apis = [Api::Admin, Api::Rest, Api::Sqs, Api::Sns];
+    let bodies = [
+        json!({}),
+        json!({ "action": "cancel" }),
+        json!({ "action": "discard" }),
+    ];
+
+    for action in apis.into_iter().flat_map(Api::actions) {
+        for name in bodies.iter().filter_map(|body| action.rejection_name(body)) {
+            assert!(ACTIONS.contains(&name), "{name}");
+        }
+    }
 }

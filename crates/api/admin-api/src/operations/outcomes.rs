@@ -15,7 +15,7 @@ use crate::access::directory::Directory;
 use crate::operations::operation::{find_bulk, from_bulk, work_with_id};
 use crate::protocol::caller::{Accounts, Caller, Role};
 use crate::state::audit_log::{AuditLog, AuditNote};
-use crate::state::operation_notes::{self, CANCEL, END};
+use crate::state::operation_notes::{self, END};
 use crate::state::server_state::ServerState;
 
 /// Delay before a new operation is checked again. The delay doubles up to [`POLL_DELAY_MAX`].
@@ -110,7 +110,7 @@ async fn find_outcome(state: &ServerState, directory: &Directory, id: &str, star
         return None;
     }
     if progress.state == OperationState::Cancelled {
-        let is_noted = |records: &Operations| operation_notes::find(records, CANCEL, id).is_some();
+        let is_noted = |records: &Operations| operation_notes::find_cancel(records, id).is_some();
         directory.wait_until(CANCEL_NOTE_WAIT, is_noted).await;
         operation_notes::add_stopper(&directory.records(), &mut progress);
     }

@@ -391,19 +391,24 @@ pub(crate) async fn lacks_queue(broker: &Broker, key: &QueueKey) -> bool {
 
 pub(crate) async fn set_paused(
     resolver: &Resolver,
+    broker: &Broker,
     audit: &AuditLog,
     context: &RequestContext,
     QueuePath { tenant, queue }: QueuePath,
     is_paused: bool,
 ) -> Result<Delivery, AdminAnswer> {
     let key = resolver.queue_key(context, &tenant, &queue).await?;
+    let differs = broker.is_paused(&key).await.ok() != Some(is_paused);
+
     let note = AuditNote {
         action: if is_paused { PAUSE } else { RESUME },
         target: &target(&key),
         detail: "",
     };
     let change = OperatorChange::PauseQueue { key, is_paused };
-    audit.change(&context.caller, note, change).await?;
+    audit
+        .change_setting(&context.caller, note, change, differs)
+        .await?;
 
     Ok(Delivery {
         name: queue,

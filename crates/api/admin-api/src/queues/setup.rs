@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use admin_model::english::counted;
 use admin_model::queues::setup::{self, DeadLetterTarget, SetupAction, SetupCall, SetupGoal};
 use admin_model::queues::{QueueOutcome, SetupOutcome};
 use broker::{Broker, BrokerError};
@@ -16,13 +15,11 @@ use crate::protocol::answer::AdminAnswer;
 use crate::protocol::refusals::{invalid_field, refused};
 use crate::protocol::request_context::RequestContext;
 use crate::state::account_calls::call_sqs;
-use crate::state::audit_log::{AuditLog, AuditNote};
+use crate::state::audit_log::AuditLog;
 use crate::state::resolver::Resolver;
 use crate::state::server_state::{FromState, ServerState};
 
 const DEAD_LETTER_FIELD: &str = "/dead_letter_queue";
-/// Maximum length of an attribute's value in an audit note. Longer values, such as policies, are only named.
-const NOTED_VALUE_BYTES_MAX: usize = 64;
 
 /// Service that creates and changes queues for an operator.
 #[derive(Debug, Clone)]
@@ -121,13 +118,8 @@ impl QueueSetup {
         context.caller.check_sqs(SetupAction::Change.name(), &input)?;
 
         for call in setup::plan(goal, name, attributes, dead_letters.as_ref()) {
-            let is_comparison =
-                goal == SetupGoal::CreateAgain && call.action == SetupAction::Create && call.queue == name;
-            self.call(context, key.tenant, call.clone()).await?;
-
-            if !call.is_dry_run && !is_comparison {
-                self.note(context, key.tenant, &call).await?;
-            }
+            let called = self.call(context, key.tenant, call);
+            self.audit.record(&context.caller, called).await??;
         }
 
         Ok(SetupOutcome {
@@ -166,41 +158,6 @@ impl QueueSetup {
             .await
             .map(drop)
     }
-
-    async fn note(
-        &self,
-        context: &RequestContext,
-        tenant: TenantId,
-        call: &SetupCall,
-    ) -> Result<(), AdminAnswer> {
-        let note = AuditNote {
-            action: match call.action {
-                SetupAction::Create => "queue.create",
-                SetupAction::Change => "queue.set",
-            },
-            target: &format!("{tenant}/{}", call.queue),
-            detail: &values(call),
-        };
-        self.audit.note(&context.caller, note).await
-    }
-}
-
-/// Lists the values that a call sets, for the audit log.
-fn values(call: &SetupCall) -> String {
-    let mut values = Vec::new();
-    for (name, value) in &call.attributes {
-        values.push(match value.as_str().unwrap_or_default() {
-            "" => format!("{name} removed"),
-            text if text.len() > NOTED_VALUE_BYTES_MAX => format!("{name} set"),
-            text => format!("{name} {text}"),
-        });
-    }
-
-    if let Some(target) = &call.dead_letters {
-        let receives = counted(target.max_receives, "receive");
-        values.push(format!("dead-letter queue {} after {receives}", target.name));
-    }
-    values.join(", ")
 }
 
 /// Builds the error for a body field that breaks `rule`.

@@ -55,12 +55,27 @@ impl AuditLog {
         note: AuditNote<'_>,
         change: OperatorChange,
     ) -> Result<(), AdminAnswer> {
+        self.change_setting(caller, note, change, true).await
+    }
+
+    /// Works like [`Self::change`], but writes the note only if the setting's new value `differs` from the old one.
+    pub(crate) async fn change_setting(
+        &self,
+        caller: &Caller,
+        note: AuditNote<'_>,
+        change: OperatorChange,
+        differs: bool,
+    ) -> Result<(), AdminAnswer> {
         self.broker
             .operate(change.clone())
             .await
             .map_err(|error| refused(&error))?;
         self.directory.wait_until_applied(&change).await;
-        self.note(caller, note).await
+
+        if differs {
+            self.note(caller, note).await?;
+        }
+        Ok(())
     }
 
     /// Writes an audit note for the caller.

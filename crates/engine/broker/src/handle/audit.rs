@@ -20,7 +20,9 @@ use queue_core::{
 };
 use types::{QueueKey, TenantId};
 
-pub use self::change::{AuditedChange, rejection_texts};
+pub use self::change::{
+    AuditedChange, BEFORE_OPERATION_ID, OPERATION_STARTED, rejection_texts, start_detail,
+};
 use self::of_queues::Inspected;
 pub use self::of_queues::schedule_changes;
 use crate::handle::broker::Broker;

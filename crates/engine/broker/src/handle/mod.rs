@@ -22,7 +22,10 @@ mod table;
 mod take;
 mod topics;
 
-pub use audit::{Actor, AuditedChange, collect_changes, rejection_texts, schedule_changes};
+pub use audit::{
+    Actor, AuditedChange, BEFORE_OPERATION_ID, OPERATION_STARTED, collect_changes, rejection_texts,
+    schedule_changes, start_detail,
+};
 pub use broker::Broker;
 pub use call::{dry_run, has_written, job_position, must_repeat, track_call, with_job_position};
 pub use find_message::FoundMessages;

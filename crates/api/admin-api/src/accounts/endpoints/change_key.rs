@@ -7,7 +7,7 @@ use types::WallTime;
 
 use crate::accounts::keys::{AccessKeys, key_expiry};
 use crate::accounts::labels::checked_label;
-use crate::protocol::refusals::invalid;
+use crate::protocol::refusals::{invalid, refused};
 use crate::routing::endpoint::{AdminAnswer, Call, Endpoint};
 
 impl Endpoint for ChangeKey {
@@ -30,6 +30,8 @@ impl Endpoint for ChangeKey {
             ));
         }
 
+        // Catch up first, because a follower may still have the values from before another operator's change.
+        broker.current_topics().await.map_err(|error| refused(&error))?;
         let (tenant, key) = access_keys.find_key(&id)?;
         let expires = match expires_in_seconds {
             Some(seconds) => key_expiry(broker, seconds)?,

@@ -29,6 +29,9 @@ impl Endpoint for ChangeTenant {
         let tenant = resolver.own_account(&context.caller, &call.path.tenant)?;
         let AccountChange { suspended, quotas } = call.body;
 
+        // Catch up first, because a follower may still have the values from before another operator's change.
+        broker.current_topics().await.map_err(|error| refused(&error))?;
+
         if let Some(changes) = quotas {
             Box::pin(change_quotas(
                 resolver,
@@ -42,6 +45,10 @@ impl Endpoint for ChangeTenant {
         }
 
         if let Some(is_suspended) = suspended {
+            let was_suspended = resolver
+                .look_up(|records| records.tenants.get(&tenant).map(|managed| managed.is_suspended))?;
+            let differs = was_suspended != Some(is_suspended);
+
             let note = AuditNote {
                 action: if is_suspended {
                     "tenant.suspend"
@@ -52,7 +59,9 @@ impl Endpoint for ChangeTenant {
                 detail: "",
             };
             let change = OperatorChange::SuspendTenant { tenant, is_suspended };
-            audit.change(&context.caller, note, change).await?;
+            audit
+                .change_setting(&context.caller, note, change, differs)
+                .await?;
         }
 
         account_store.account(context, tenant).await
@@ -68,8 +77,6 @@ async fn change_quotas(
     tenant: TenantId,
     changes: Map<String, Value>,
 ) -> Result<(), AdminAnswer> {
-    // Catch up first, because a follower may still have the quotas from before another operator's change.
-    broker.current_topics().await.map_err(|error| refused(&error))?;
     let present = resolver.look_up(|records| records.tenants.get(&tenant).map(|managed| managed.quotas))?;
     let before = present.unwrap_or_default();
 
@@ -98,5 +105,5 @@ async fn change_quotas(
         target: &tenant.to_string(),
         detail: &format!("from {from} to {}", encode(&account_quotas(after))),
     };
-    audit.change(caller, note, change).await
+    audit.change_setting(caller, note, change, before != after).await
 }

@@ -6,15 +6,26 @@ use queue_core::TransferStep;
 
 use crate::backups::restores::Restores;
 use crate::routing::endpoint::{AdminAnswer, Call, Endpoint, Runs};
+use crate::state::audit_log::{AuditLog, AuditNote};
 
 impl Endpoint for CancelRestore {
     const SUMMARY: &'static str = "Discards what a restore has sent";
     const RUNS: Runs = Runs::Here;
-    type Services = Restores;
+    type Services = (Restores, AuditLog);
 
-    async fn run(restores: &Self::Services, call: Call<Self>) -> Result<Restore, AdminAnswer> {
-        restores
-            .restore_step(&call.context.caller, &call.path, TransferStep::Drop)
-            .await
+    async fn run((restores, audit): &Self::Services, call: Call<Self>) -> Result<Restore, AdminAnswer> {
+        let caller = &call.context.caller;
+        let restore = restores
+            .restore_step(caller, &call.path, TransferStep::Drop)
+            .await?;
+
+        let note = AuditNote {
+            action: "tenant.restore-cancel",
+            target: &restore.account,
+            detail: "the data that the restore had sent was discarded",
+        };
+        audit.note_if_possible(caller, note).await;
+
+        Ok(restore)
     }
 }

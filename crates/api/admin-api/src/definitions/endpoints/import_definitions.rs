@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use admin_model::definitions::{Difference, Differences, SCHEMA};
 use admin_model::encoded_json::EncodedJson;
+use admin_model::english::counted;
 use api_core::{ApiCore, OperatorRefusal};
 use broker::Broker;
 use queue_core::{OperatorChange, PlacementChange};
@@ -39,6 +40,8 @@ use crate::state::audit_log::{AuditLog, AuditNote};
 const REDRIVE: &str = "RedrivePolicy";
 /// Maximum number of items listed in an error.
 const CAUSES_MAX: usize = 10;
+/// Maximum number of differences that the audit note names.
+const NOTED_DIFFERENCES_MAX: usize = 12;
 
 pub(crate) type ImportDefinitions = admin_model::definitions::ImportDefinitions<Definitions>;
 
@@ -126,7 +129,7 @@ impl Endpoint for ImportDefinitions {
             let note = AuditNote {
                 action: "definitions.import",
                 target: "",
-                detail: &format!("{} differences", import.differences.len()),
+                detail: &audit_detail(&import.differences),
             };
             audit.note(&context.caller, note).await?;
         }
@@ -172,6 +175,23 @@ impl Question for ImportQuestion {
             destructive: import.destructive,
         })
     }
+}
+
+/// Describes an import for the audit log. Values are omitted, because they can hold secrets.
+fn audit_detail(differences: &[EncodedJson<Difference>]) -> String {
+    let decoded = differences
+        .iter()
+        .filter_map(|difference| difference.decode().ok());
+    let mut named: Vec<_> = decoded
+        .take(NOTED_DIFFERENCES_MAX)
+        .map(|Difference { action, target, .. }| format!("{} {target}", action.replace('_', " ")))
+        .collect();
+
+    let others = differences.len() - named.len();
+    if others > 0 {
+        named.push(format!("and {others} more"));
+    }
+    format!("{}: {}", counted(differences.len(), "change"), named.join(", "))
 }
 
 /// Rejects the import if a new account's name is taken. Checking first avoids creating some accounts and then leaving

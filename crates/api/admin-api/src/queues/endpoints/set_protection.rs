@@ -54,7 +54,7 @@ impl Endpoint for SetProtection {
                     "queue.unprotect"
                 },
                 target: &key.to_string(),
-                detail: "",
+                detail: &format!("protected from {} to {protected}", !protected),
             };
             audit.note(&context.caller, note).await?;
         }

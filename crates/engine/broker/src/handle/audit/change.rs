@@ -7,6 +7,10 @@ use queue_core::{FILTERED_GROUP_TAG, REJECTED_SUFFIX, Texts, UNREAD_TAG, note_te
 
 /// Maximum length of one value in a description, so that a long policy leaves space for the other values.
 const VALUE_BYTES_MAX: usize = 400;
+/// The first word of the note about the start of an operation.
+pub const OPERATION_STARTED: &str = "started ";
+/// The text between the description and the id in a note about an operation.
+pub const BEFORE_OPERATION_ID: &str = ", operation ";
 /// The actions whose rejection is recorded.
 const DESTRUCTIVE: [&str; 7] = [
     "queue.purge",
@@ -41,6 +45,12 @@ impl AuditedChange {
     pub(super) fn is_destructive(&self) -> bool {
         DESTRUCTIVE.contains(&self.action)
     }
+}
+
+/// Returns the detail of the note about the start of an operation, by which the admin API finds the operations whose
+/// outcome it must record. `plan` continues the word "started", as in `to delete 5 messages`.
+pub fn start_detail(plan: &str, id: impl Display) -> String {
+    format!("{OPERATION_STARTED}{plan}{BEFORE_OPERATION_ID}{id}")
 }
 
 /// Returns the stored action and the detail of the audit note about a rejected call.

@@ -11,7 +11,7 @@ use queue_core::{
 use tokio::time::timeout;
 use types::QueueKey;
 
-use super::change::{AuditedChange, Differences, Values, counted, is_server_tag};
+use super::change::{AuditedChange, Differences, Values, counted, is_server_tag, start_detail};
 use crate::handle::broker::Broker;
 use crate::protocol::{BrokerError, QueueDescription, Write};
 
@@ -57,7 +57,8 @@ pub(super) async fn describe(broker: &Broker, write: &Write, before: Inspected<'
         && let OperatorChange::PauseQueue { key, is_paused } = &**change
     {
         let action = if *is_paused { "queue.pause" } else { "queue.resume" };
-        return Some(AuditedChange::new(action, key, String::new()));
+        let was_paused = read(broker.is_paused(key)).await.ok();
+        return (was_paused != Some(*is_paused)).then(|| AuditedChange::new(action, key, String::new()));
     }
 
     let key = write.key.as_ref()?;
@@ -76,13 +77,18 @@ pub(super) async fn describe(broker: &Broker, write: &Write, before: Inspected<'
             new.retain(|name, _| !keys.contains(name));
             tagging(key, &old, &new)
         }
-        Command::StartMoveTask { destination, .. } => {
+        Command::StartMoveTask {
+            task, destination, ..
+        } => {
             let to = destination
                 .as_ref()
                 .map_or("their source queues", |queue| queue.name.as_str());
-            Some(AuditedChange::new("move.start", key, format!("to {to}")))
+            let detail = start_detail(&format!("to move messages to {to}"), task);
+            Some(AuditedChange::new("move.start", key, detail))
         }
-        Command::CancelMoveTask { .. } => Some(AuditedChange::new("move.cancel", key, String::new())),
+        Command::CancelMoveTask { task, .. } => {
+            Some(AuditedChange::new("move.cancel", key, format!("task {task}")))
+        }
         Command::LimitJobs { limits, .. } => limiting(broker, key, limits).await,
         Command::Schedule { change, .. } => scheduling(broker, key, change).await,
         _ => None,

@@ -6,7 +6,7 @@ use queue_core::{
 };
 use types::{QueueName, TopicKey, WallTime};
 
-use super::change::{AuditedChange, Differences, Values, counted, names_in, text_of};
+use super::change::{AuditedChange, Differences, Values, counted, names_in, start_detail, text_of};
 
 /// The attributes of a subscription whose values are quoted. Other attributes could hold credentials.
 const QUOTED: [&str; 4] = [
@@ -66,14 +66,15 @@ pub(super) fn describe(
         }
         TopicStep::Subscribe { subscription, .. } => {
             let is_new = topic?.find(subscription).is_none();
-            is_new.then(|| subscribing(key, subscription, ""))
+            is_new.then(|| subscribing(key, subscription))
         }
         TopicStep::SubscribeAndReplay {
             subscription,
             request,
         } => {
-            let replay = format!(", with a replay {}", period(request));
-            Some(subscribing(key, subscription, &replay))
+            let mut change = subscribing(key, subscription);
+            change.detail = replay_start(request, &format!("the new {}", change.detail));
+            Some(change)
         }
         TopicStep::Update { number, subscription } => {
             let old = topic?.subscriptions.get(number)?;
@@ -119,11 +120,7 @@ fn archiving(topic: &Topic, step: &ArchiveStep) -> Option<AuditedChange> {
             differences.change(action, key)
         }
         ArchiveStep::Replay { number, request } => {
-            let detail = format!(
-                "{}: {}",
-                receiver(topic.subscriptions.get(number)?),
-                period(request)
-            );
+            let detail = replay_start(request, &receiver(topic.subscriptions.get(number)?));
             Some(AuditedChange::new("replay.start", key, detail))
         }
         ArchiveStep::Cancel { number, id } => {
@@ -134,14 +131,10 @@ fn archiving(topic: &Topic, step: &ArchiveStep) -> Option<AuditedChange> {
     }
 }
 
-fn subscribing(key: &TopicKey, subscription: &Subscription, replay: &str) -> AuditedChange {
+fn subscribing(key: &TopicKey, subscription: &Subscription) -> AuditedChange {
     let differences = subscription_changes(&Subscription::default(), subscription);
     let separator = if differences.is_empty() { "" } else { ": " };
-    let detail = format!(
-        "{}{separator}{}{replay}",
-        receiver(subscription),
-        differences.text()
-    );
+    let detail = format!("{}{separator}{}", receiver(subscription), differences.text());
     of_subscription(["subscription.create", "group.create"], key, subscription, detail)
 }
 
@@ -229,6 +222,14 @@ fn host_of(url: &str) -> Option<&str> {
         return None;
     }
     authority.rsplit('@').next()
+}
+
+/// Returns the detail of the note about the start of a replay.
+fn replay_start(request: &ReplayRequest, receiver: &str) -> String {
+    start_detail(
+        &format!("to replay {} for {receiver}", period(request)),
+        request.id,
+    )
 }
 
 fn period(request: &ReplayRequest) -> String {

@@ -136,6 +136,16 @@ impl Broker {
         self.route().read_local(LocalRead::JobHolds(keys)).await
     }
 
+    /// Returns whether delivery from a queue is paused.
+    pub async fn is_paused(&self, key: &QueueKey) -> Result<bool, BrokerError> {
+        // The holds are read locally, so a follower must first catch up with the leader.
+        self.current_topics_of(key.tenant).await?;
+
+        let home = self.for_account(key.tenant)?;
+        let holds = home.job_holds(vec![key.clone()]).await?;
+        Ok(holds.first().is_some_and(|holds| holds.is_paused))
+    }
+
     /// Returns the number of waiting messages in each of these groups of a queue in this handle's partition, as this
     /// node has applied them.
     pub async fn group_backlogs(

@@ -1,7 +1,7 @@
 //! Every change has its own entry in the audit log, through either port.
 
 use anyhow::{Context, Result, ensure};
-use harness::{Server, Shell, Signer};
+use harness::{Server, Shell, Signer, eventually};
 use serde_json::{Value, json};
 
 const ACCOUNT: &str = "000000000000";
@@ -53,6 +53,66 @@ fn each_change_has_one_entry_with_its_values_through_either_port() -> Result<()>
     );
     assert_eq!(entries(&server, &["actor"])?[0], json!([KEY]));
     Ok(())
+}
+
+#[test]
+fn the_queue_routes_note_each_change_once_and_a_move_task_gets_its_outcome() -> Result<()> {
+    let server = Server::dev()?;
+    let admin = server.admin();
+    let queue = format!("/queues/{ACCOUNT}/q");
+    let sqs = format!("/tenants/{ACCOUNT}/sqs");
+
+    // The repeats change nothing.
+    for (request, input) in [
+        (
+            format!("POST /queues/{ACCOUNT}"),
+            json!({ "name": "q", "dead_letter_queue": "dead", "max_receives": 3 }),
+        ),
+        (
+            format!("PATCH {queue}"),
+            json!({ "attributes": { "VisibilityTimeout": "60" } }),
+        ),
+        (
+            format!("POST {sqs}/TagQueue"),
+            json!({ "QueueUrl": "q", "Tags": { "holdfast:max-wait-seconds": "300" } }),
+        ),
+        (format!("PUT {queue}/protection"), json!({ "protected": true })),
+        (format!("POST {queue}/pause"), Value::Null),
+    ] {
+        admin.call(&request, input.clone())?;
+        admin.call(&request, input)?;
+    }
+
+    let noted = entries(&server, &["action", "detail"])?;
+    let noted = noted.as_array().context("no entries")?;
+    let actions: Value = noted.iter().map(|entry| entry[0].clone()).collect();
+    assert_eq!(
+        actions,
+        json!([
+            "queue.create",
+            "queue.create",
+            "queue.set",
+            "queue.tag",
+            "queue.protect",
+            "queue.pause"
+        ])
+    );
+    assert_eq!(noted[2][1], "VisibilityTimeout from 30 to 60");
+    assert_eq!(noted[3][1], "tag holdfast:max-wait-seconds set to 300");
+
+    let input = json!({ "QueueUrl": "dead", "AttributeNames": ["QueueArn"] });
+    let dead = admin.post(&format!("{sqs}/GetQueueAttributes"), input)?;
+    let input = json!({ "SourceArn": dead["Attributes"]["QueueArn"] });
+    admin.post(&format!("{sqs}/StartMessageMoveTask"), input)?;
+
+    eventually(|| {
+        let noted = entries(&server, &["action", "target"])?;
+        ensure!(
+            noted[7] == json!(["operation.end", format!("{ACCOUNT}/dead")]),
+            "{noted}"
+        );
+        Ok(())
+    })
 }
 
 #[test]

@@ -55,7 +55,12 @@ fn a_replay_is_an_operation() -> Result<()> {
 
     let notes = admin.get("/audit")?.to_string();
     ensure!(notes.contains("replay.start"), "{notes}");
-    Ok(())
+
+    harness::eventually(|| {
+        let notes = admin.get("/audit")?.to_string();
+        ensure!(notes.contains("replay of the topic completed"), "{notes}");
+        Ok(())
+    })
 }
 
 #[test]
