@@ -203,7 +203,8 @@ impl AccessKeys {
             id: id.into(),
             label: label.map(Box::from),
         };
-        self.audit.change(caller, note, change).await
+        let differs = old.as_deref() != label;
+        self.audit.change_setting(caller, note, change, differs).await
     }
 }
 
