@@ -25,9 +25,9 @@ use crate::state::node_config::NodeConfig;
 use crate::state::server_state::{FromState, ServerState};
 
 /// Maximum number of failing webhooks in the vitals.
-const WEBHOOKS_MAX: usize = 256;
+pub(super) const WEBHOOKS_MAX: usize = 256;
 /// Maximum number of failing webhooks reported per account, so that one account cannot crowd out the others.
-const WEBHOOKS_PER_ACCOUNT_MAX: usize = 64;
+pub(super) const WEBHOOKS_PER_ACCOUNT_MAX: usize = 64;
 /// Maximum number of items in each list of the vitals: topics, throttled accounts, credentials and duplicated accounts.
 const NAMED_MAX: usize = 500;
 

@@ -3,6 +3,7 @@
 
 mod ask_nodes;
 mod backups;
+mod blocked_group_counts;
 mod data_disk;
 mod dead_letter_queues;
 mod export;

@@ -10,6 +10,7 @@ use diagnosis::samples::Sample;
 use tokio::time::timeout;
 use turns::aside;
 
+use super::blocked_group_counts::blocked_group_counts;
 use super::dead_letter_queues::dead_letter_findings;
 use super::restore_pauses::restore_findings;
 use super::subscription_states::SubscriptionCheck;
@@ -18,6 +19,7 @@ use crate::access::directory::Directory;
 use crate::sampler::Sampler;
 use crate::state::deployment::Deployment;
 use crate::state::lookups::Lookups;
+use crate::state::recent::RecentResults;
 use crate::state::server_state::{FromState, ServerState};
 use crate::state::usage::{is_home_of, usage_in};
 
@@ -36,6 +38,7 @@ pub(crate) struct QueueCheckup {
     directory: Arc<Directory>,
     sampler: Arc<Sampler>,
     lookups: Arc<Lookups>,
+    recent: Arc<RecentResults>,
     watch: Arc<Watch>,
     core: ApiCore,
     deployment: Deployment,
@@ -49,6 +52,7 @@ impl FromState for QueueCheckup {
             directory: state.service(),
             sampler: state.service(),
             lookups: state.service(),
+            recent: state.service(),
             watch: state.service(),
             core: state.service(),
             deployment: state.service(),
@@ -101,12 +105,13 @@ impl QueueCheckup {
             subscriptions.extend(restore_findings(&self.broker, &records, sample));
 
             let webhooks = Box::pin(self.subscription_check.webhook_states(sample)).await;
+            let blocked = Box::pin(blocked_group_counts(&self.broker, &self.recent, sample)).await;
 
             let tenants = records.tenants;
             let usage = |id| is_home_of(&self.broker, id).then(|| usage_in(&self.broker, sample, id));
             let work_out = || {
                 let found = QueueFindings::new(sample, &tenants, usage, subscriptions, seen);
-                Arc::new(found.with_webhooks(webhooks))
+                Arc::new(found.with_webhooks(webhooks).with_blocked_groups(&blocked))
             };
             *findings = if sample.queues().len() > QUEUES_INLINE_MAX {
                 aside(work_out)

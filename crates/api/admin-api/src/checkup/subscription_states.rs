@@ -12,8 +12,9 @@ use diagnosis::findings::{FailingWebhook, Survey};
 use diagnosis::samples::{Sample, SampledQueue};
 use queue_core::{ArchiveView, Obstacle, ReplayView, Subscription, Topic};
 use tokio::time::timeout;
-use types::{QueueKey, TopicKey};
+use types::{QueueKey, TenantId, TopicKey};
 
+use super::measure::{WEBHOOKS_MAX, WEBHOOKS_PER_ACCOUNT_MAX};
 use super::survey::Surveyor;
 use crate::access::directory::Directory;
 use crate::access::needed_keys::NeededKeys;
@@ -128,7 +129,7 @@ impl SubscriptionStates<'_> {
         };
 
         let is_locked = NeededKeys::default().add_webhook(&directory.secrets, one);
-        let is_failing = one.owns_queue && self.failure(topic, number).is_some_and(|last| last.failures > 0);
+        let is_failing = one.owns_queue && self.is_failing(topic, number, queue);
         let is_replay_paused = self.replay(topic, number).is_some_and(|view| view.is_paused);
 
         let state = match &one.queue {
@@ -149,6 +150,25 @@ impl SubscriptionStates<'_> {
             blocked_by,
             waiting: self.waiting(topic, one),
         }
+    }
+
+    /// Returns whether the requests to a webhook fail. Nodes report a limited number of failing webhooks. Beyond that
+    /// number, a webhook counts as failing if its queue has made a request since its last success, and is not empty.
+    fn is_failing(&self, topic: &Topic, number: u32, queue: Option<&SampledQueue>) -> bool {
+        if let Some(last) = self.failure(topic, number) {
+            return last.failures > 0;
+        }
+
+        let lacks_success = queue.is_some_and(|queue| {
+            queue.view.totals.undeleted_from.is_some() && queue.view.counters.total() > 0
+        });
+        let mut nodes = self.survey.iter().flat_map(|survey| &survey.nodes);
+        lacks_success
+            && nodes.any(|node| {
+                let reported = node.vitals.failing_webhooks.iter();
+                let failing = reported.filter(|webhook| webhook.failures > 0);
+                may_omit_failures(failing.map(|webhook| webhook.account), topic.key.tenant)
+            })
     }
 
     /// Returns the number of messages that wait for a webhook, or `None` for another subscriber.
@@ -190,4 +210,35 @@ impl SubscriptionStates<'_> {
 
 fn has_webhook(topic: &Topic) -> bool {
     topic.subscriptions.values().any(|one| one.owns_queue)
+}
+
+/// Returns whether a node's report has reached a limit that applies to `account`. `reported` has the account of each
+/// failing webhook in the report.
+fn may_omit_failures(reported: impl Iterator<Item = u64>, account: TenantId) -> bool {
+    let mut all = 0;
+    let mut own = 0;
+    for other in reported {
+        all += 1;
+        own += usize::from(other == account.as_u64());
+    }
+
+    all >= WEBHOOKS_MAX || own >= WEBHOOKS_PER_ACCOUNT_MAX
+}
+
+#[cfg(test)]
+mod tests {
+    use std::iter::repeat_n;
+
+    use super::*;
+
+    #[test]
+    fn only_a_report_below_its_limits_proves_that_a_webhook_does_not_fail() {
+        let account: TenantId = "000000000007".parse().unwrap();
+        let omits = |of: u64, count: usize| may_omit_failures(repeat_n(of, count), account);
+
+        assert!(!omits(7, WEBHOOKS_PER_ACCOUNT_MAX - 1));
+        assert!(omits(7, WEBHOOKS_PER_ACCOUNT_MAX));
+        assert!(!omits(8, WEBHOOKS_PER_ACCOUNT_MAX));
+        assert!(omits(8, WEBHOOKS_MAX));
+    }
 }

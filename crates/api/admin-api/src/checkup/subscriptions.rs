@@ -7,6 +7,7 @@ use api_core::ApiCore;
 use broker::Broker;
 use diagnosis::findings::{Finding, of_archive, of_missing_public_url, of_subscription, reported_url};
 use diagnosis::samples::Sample;
+use queue_core::ArchiveView;
 use tokio::time::timeout;
 use topics::describe_failure;
 use turns::aside;
@@ -88,8 +89,25 @@ pub(super) async fn archive_findings(broker: &Broker) -> Vec<Finding> {
 
     // With the earlier time of the sample, a whole archive would seem shorter than its retention.
     let now = broker.wall_now();
-    archives
-        .iter()
-        .flat_map(|archive| of_archive(archive, |failure| describe_failure(failure).1, now))
-        .collect()
+    let mut findings = Vec::new();
+    for archive in &archives {
+        for mut finding in of_archive(archive, |failure| describe_failure(failure).1, now) {
+            let replay = finding.numbers.operation.as_deref();
+            finding.numbers.url = replay.and_then(|id| replay_url(broker, archive, id));
+            findings.push(finding);
+        }
+    }
+    findings
+}
+
+/// Returns the URL of the webhook that the replay `id` delivers to, as long as the subscription exists.
+fn replay_url(broker: &Broker, archive: &ArchiveView, id: &str) -> Option<String> {
+    let mut replays = archive.replays.iter();
+    let (number, _) = replays.find(|(_, view)| view.replay.request.id.to_string() == id)?;
+
+    let topic = broker.topics().get(&archive.topic)?;
+    let subscription = topic.subscriptions.get(number)?;
+    subscription
+        .owns_queue
+        .then(|| reported_url(&subscription.endpoint))
 }

@@ -63,10 +63,12 @@ impl Criteria {
     /// Rejects the filters `wait=limit` and `wait=paused` for a bulk action.
     ///
     /// The action's `until` timestamp excludes jobs that changed after the operator counted the matches. A job can
-    /// start to match these two filters without changing, so the action could include uncounted jobs.
+    /// start to match these filters without changing, so the action could include uncounted jobs.
     pub(crate) fn require_countable(&self) -> Result<(), AdminAnswer> {
         match self.wait {
-            Some(WaitFilter::Reason(reason @ (WaitReason::Limit | WaitReason::Paused))) => Err(invalid(
+            Some(WaitFilter::Reason(
+                reason @ (WaitReason::Limit | WaitReason::GroupHeld | WaitReason::Paused),
+            )) => Err(invalid(
                 format!("a bulk action cannot select by wait={}", reason.name()),
                 "other jobs could match between the count and the action",
                 "select the queued jobs of the queue instead",

@@ -11,7 +11,8 @@ use job_core::{
     BusyWorker, Counts, Group, Home, Job, JobsSnapshot, OUT_OF_ATTEMPTS, Position, Quarantine, Selection,
     State, WaitReason,
 };
-use queue_core::{JobHolds, QueueView};
+use queue_core::QueueView;
+use rest_api::HoldReasons;
 use serde::{Deserialize, Serialize};
 use types::{QueueKey, TenantId, WallTime};
 
@@ -73,7 +74,7 @@ pub(crate) struct Jobs {
     pub(crate) snapshot: Arc<JobsSnapshot>,
     pub(crate) queues: BTreeMap<Home, QueueKey>,
     /// The pause, limits and holds of each queue that has queued jobs.
-    holds: BTreeMap<Home, JobHolds>,
+    holds: BTreeMap<Home, HoldReasons>,
     now: WallTime,
 }
 
@@ -154,7 +155,10 @@ impl JobIndex {
                 .iter()
                 .map(|(home, queue)| (*home, queue.key().clone()))
                 .collect(),
-            holds: waiting.into_iter().zip(holds).collect(),
+            holds: waiting
+                .into_iter()
+                .zip(holds.into_iter().map(HoldReasons::new))
+                .collect(),
             now: self.broker.wall_now(),
             snapshot,
         })

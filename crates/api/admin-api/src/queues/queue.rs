@@ -197,7 +197,7 @@ impl<'a> Describer<'a> {
 
     /// Returns a queue's outlook (one-word health summary), including the states that the queue's own traffic does not
     /// show: those of the node, of the account and of a restore.
-    fn outlook(&self, queue: &SampledQueue) -> Outlook {
+    pub(crate) fn outlook(&self, queue: &SampledQueue) -> Outlook {
         let unknown = Outlook::unknown(self.sample.at);
         if !self.is_served {
             return unknown;

@@ -96,6 +96,43 @@ impl Resolver {
         }
     }
 
+    /// Rejects a webhook's URL, in the body field `field`, that is the URL of a queue of this server. A queue has other
+    /// hosts behind a proxy, so the URL of an existing queue of `tenant` is rejected whatever its host is.
+    pub(crate) async fn reject_queue_url(
+        &self,
+        context: &RequestContext,
+        tenant: TenantId,
+        url: &str,
+        field: &str,
+    ) -> Result<(), AdminAnswer> {
+        let url = url.trim();
+        let Some(address) = Address::from_queue(url) else {
+            return Ok(());
+        };
+
+        let base = self.core.options().base_url(&context.host);
+        let has_own_host = url.starts_with(&format!("{base}/"));
+        let is_queue = match address.account.map(str::parse::<TenantId>) {
+            None | Some(Ok(_)) if has_own_host => true,
+            Some(Ok(account)) if account == tenant => match address.name.parse() {
+                Ok(name) => self.broker.find_queue(QueueKey { tenant, name }).await.is_ok(),
+                Err(_) => false,
+            },
+            None | Some(_) => false,
+        };
+        if !is_queue {
+            return Ok(());
+        }
+
+        let name = address.name;
+        Err(invalid_field(
+            field,
+            format!("a webhook cannot have the URL of a queue; subscribe the queue {name} instead"),
+            "a queue's URL takes SQS actions, not the requests of a webhook",
+            format!("holdfast sub create TOPIC {name}"),
+        ))
+    }
+
     /// Reads a filter by account together with a filter by queue. Returns both, with the account of the queue's URL or
     /// ARN in place of a missing account, and with only the queue's name.
     pub(crate) fn queue_filter(

@@ -27,6 +27,10 @@ pub struct FindingsQuery {
     pub tenant: Option<String>,
     /// Maximum age of a cached response, in seconds
     pub max_age: Option<u32>,
+    /// Only findings with this code, none of them merged, in pages of 100
+    pub code: Option<FindingCode>,
+    /// With code: `next` of the previous page
+    pub after: Option<usize>,
 }
 
 /// Everything that needs attention
@@ -34,6 +38,9 @@ pub struct FindingsQuery {
 pub struct FindingList {
     /// The findings, most severe first, then oldest first
     pub findings: Vec<Finding>,
+    /// With code: the value of `after` for the next page; absent on the last page
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next: Option<usize>,
     /// Whether every node and partition was checked
     pub complete: bool,
     /// False while this node cannot read its queues; findings about queues are then missing

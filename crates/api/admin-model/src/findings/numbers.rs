@@ -29,6 +29,9 @@ pub struct Numbers {
     /// The dead-letter queue that cannot be used
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dead_letter_queue: Option<String>,
+    /// Number of blocked groups in the queue; absent if they were not counted
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub blocked_groups: Option<u64>,
     /// True if the dead-letter queue exists, but its RedriveAllowPolicy excludes the queue
     #[serde(skip_serializing_if = "Option::is_none")]
     pub excluded: Option<bool>,

@@ -49,3 +49,16 @@ fn the_reference_lists_the_condition_and_runbook_of_every_finding() {
         fs::write(&path, expected).unwrap();
     }
 }
+
+#[test]
+fn the_runbook_of_an_unread_queue_names_starvation_and_weights() {
+    let (_, anchor) = super::FindingCode::Unread.alert_and_runbook();
+    let has_anchor = |section: &&str| {
+        let title = section.lines().next().unwrap_or_default();
+        title.to_lowercase().replace(' ', "-") == anchor
+    };
+    let runbook = RUNBOOKS.split("\n## ").find(has_anchor).unwrap();
+
+    assert!(runbook.contains("starves"), "{runbook}");
+    assert!(runbook.contains("weights"), "{runbook}");
+}

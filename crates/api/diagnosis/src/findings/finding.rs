@@ -1,6 +1,7 @@
 //! The internal form of a finding (a problem that needs attention), and the merging of many findings into a short list.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use admin_model::findings::{self as model, FindingCode};
 pub use admin_model::findings::{FindingLevel, WebhookCause};
@@ -253,6 +254,21 @@ pub fn lines<'a>(findings: impl Iterator<Item = &'a Finding>, now: WallTime) -> 
     findings.into_iter().filter_map(line).collect()
 }
 
+/// Returns a page of the unmerged findings with `code`, in the order of [`lines`], and whether more findings follow.
+pub fn page_of<'a>(
+    findings: impl Iterator<Item = &'a Finding>,
+    code: FindingCode,
+    page: Range<usize>,
+    now: WallTime,
+) -> (Vec<Finding>, bool) {
+    let mut findings: Vec<_> = findings.filter(|finding| finding.code == code).collect();
+    findings.sort_by_key(|finding| finding.rank());
+
+    let has_more = findings.len() > page.end;
+    let wanted = findings.into_iter().take(page.end).skip(page.start);
+    (wanted.map(|finding| finding.at(now)).collect(), has_more)
+}
+
 #[cfg(test)]
 mod tests {
     use super::FindingCode::{Paused, Quarantine, Throttled, Unread};
@@ -300,6 +316,22 @@ mod tests {
             let parts = [&findings[..cut], &findings[cut..]].map(|part| lines(part.iter(), at(9)));
             assert_eq!(lines(parts.iter().flatten(), at(10)), all, "{cut}");
         }
+    }
+
+    #[test]
+    fn the_pages_of_a_code_have_every_finding_of_a_merged_line() {
+        let mut findings = [5, 4, 3, 2, 1]
+            .map(|since| finding((Unread, Warning, since)))
+            .to_vec();
+        findings.push(finding((Paused, Held, 0)));
+        let ages = |page| {
+            let (found, has_more) = page_of(findings.iter(), Unread, page, at(10));
+            let ages: Vec<_> = found.iter().map(|finding| finding.age_seconds).collect();
+            (ages, has_more)
+        };
+
+        assert_eq!(ages(0..3), (vec![9, 8, 7], true));
+        assert_eq!(ages(3..6), (vec![6, 5], false));
     }
 
     #[test]

@@ -25,7 +25,7 @@ mod vitals;
 mod watch;
 
 pub use cluster_vitals::{ClusterVitals, Trouble};
-pub use finding::{Finding, FindingLevel, OnsetTimes, SentFinding, WebhookCause, lines};
+pub use finding::{Finding, FindingLevel, OnsetTimes, SentFinding, WebhookCause, lines, page_of};
 pub use meters::{Reading, Symptoms};
 pub use nodes::id_text;
 pub use nodes::{Node, NodeRole};

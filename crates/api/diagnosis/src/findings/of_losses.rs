@@ -8,18 +8,26 @@ use queue_core::{LossCause, LossSite, RecentLoss, WEBHOOK_QUEUE_PREFIX};
 use types::QueueKey;
 
 use super::finding::{Finding, FindingLevel, FindingSubject, Numbers};
+use super::of_topics::webhooks::reported_url;
 use crate::samples::Sample;
 
 /// Returns the findings about dropped messages that are kept. The findings have no start time of their own.
 pub(super) fn of_kept(sample: &Sample) -> Vec<Finding> {
-    // The webhooks of one topic have the same subject.
-    let mut counts = BTreeMap::<(FindingSubject, LossCause), u64>::new();
+    // The webhooks of one topic have the same subject, so a finding has a URL only if all its messages share it.
+    let mut counts = BTreeMap::<(FindingSubject, LossCause), (u64, Option<String>)>::new();
     for (site, cause, count) in sample.losses.kept() {
-        *counts.entry((subject(site, sample), cause)).or_default() += count;
+        let url = webhook_url(site, sample);
+        let entry = counts.entry((subject(site, sample), cause));
+        let (sum, shared_url) = entry.or_insert_with(|| (0, url.clone()));
+
+        *sum += count;
+        if *shared_url != url {
+            *shared_url = None;
+        }
     }
 
     let mut findings = Vec::new();
-    for ((subject, cause), count) in counts {
+    for ((subject, cause), (count, url)) in counts {
         // The messages of a removed webhook have nowhere to return to.
         let has_source = subject.queue.is_some() || subject.topic.is_some();
         let level = if has_source {
@@ -32,6 +40,7 @@ pub(super) fn of_kept(sample: &Sample) -> Vec<Finding> {
             loss: Some(cause.name().to_owned()),
             count: Some(count),
             kept: Some(true),
+            url,
             ..Numbers::default()
         };
         findings.push(Finding::new(
@@ -71,6 +80,7 @@ fn finding(loss: RecentLoss<'_>, sample: &Sample) -> Option<Finding> {
         loss: Some(loss.cause.name().to_owned()),
         count: (code != FindingCode::WritesLost).then_some(loss.count),
         kept: (code == FindingCode::MessagesDropped).then_some(false),
+        url: webhook_url(loss.site, sample),
         schedules: schedules.into_iter().map(ToString::to_string).collect(),
         ..Numbers::default()
     };
@@ -112,6 +122,16 @@ const fn kind(cause: LossCause) -> Option<(FindingCode, FindingLevel)> {
         // Nobody reads the queue, and the topic's other subscribers have their own copies.
         LossCause::Evicted => return None,
     })
+}
+
+/// Returns the URL of the webhook in whose queue a loss happened, as long as the subscription exists.
+fn webhook_url(site: &LossSite, sample: &Sample) -> Option<String> {
+    let key = QueueKey {
+        tenant: site.account?,
+        name: site.queue.clone()?,
+    };
+    let (_, subscription) = sample.webhook(&key)?;
+    Some(reported_url(&subscription.endpoint))
 }
 
 /// Returns the finding's subject for the account, queue or topic in which a loss happened.

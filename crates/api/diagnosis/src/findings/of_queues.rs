@@ -19,6 +19,8 @@ use crate::samples::{OutlookLevel, OutlookState, Sample, SampledQueue};
 /// Divisor `N`: an account is reported as near a quota when at most `1/N` of the quota is left.
 const QUOTA_HEADROOM_DIVISOR: u64 = 20;
 
+type ByAccount = BTreeMap<(TenantId, bool), Vec<Finding>>;
+
 /// The findings of one sample of the queues. Similar findings are merged once, in advance, so that a request does not
 /// iterate over thousands of findings.
 #[derive(Debug, Default)]
@@ -28,7 +30,9 @@ pub struct QueueFindings {
     of_partition: Vec<Finding>,
     /// Merged findings, keyed by account and by whether the finding names a webhook's queue. Webhook queues are hidden
     /// from viewers.
-    by_account: BTreeMap<(TenantId, bool), Vec<Finding>>,
+    by_account: ByAccount,
+    /// The findings of `by_account` before they were merged.
+    unmerged: ByAccount,
     /// The unmerged findings of each existing queue, most severe first.
     by_queue: BTreeMap<QueueKey, Vec<Finding>>,
     /// The state of the subscription of each webhook's queue.
@@ -82,7 +86,7 @@ impl QueueFindings {
         // Index the findings by queue and by account.
         let mut by_queue = BTreeMap::<_, Vec<_>>::new();
         let mut of_partition = Vec::new();
-        let mut by_account = BTreeMap::<_, Vec<_>>::new();
+        let mut unmerged = ByAccount::new();
         for mut finding in findings {
             let key = queue_key(&finding.subject);
             let is_gone = key.as_ref().is_some_and(|key| sample.queue(key).is_none());
@@ -97,15 +101,13 @@ impl QueueFindings {
                     name_webhook(&mut finding, &key, sample);
                     by_queue.entry(key).or_default().push(finding.at(sample.wall));
                 }
-                by_account.entry((account, is_webhook)).or_default().push(finding);
+                unmerged.entry((account, is_webhook)).or_default().push(finding);
             } else {
                 of_partition.push(finding);
             }
         }
 
-        for findings in by_account.values_mut() {
-            *findings = lines(findings.iter(), sample.wall);
-        }
+        let by_account = merged(&unmerged, sample.wall);
         for findings in by_queue.values_mut() {
             findings.sort_by_key(Finding::rank);
         }
@@ -115,6 +117,7 @@ impl QueueFindings {
             all: lines(by_account.values().flatten().chain(&of_partition), sample.wall),
             of_partition,
             by_account,
+            unmerged,
             webhooks: BTreeMap::new(),
         }
     }
@@ -123,6 +126,22 @@ impl QueueFindings {
     #[must_use]
     pub fn with_webhooks(self, webhooks: BTreeMap<QueueKey, SubscriptionState>) -> Self {
         Self { webhooks, ..self }
+    }
+
+    /// Adds the number of blocked groups of some queues to their `group_blocked` findings.
+    #[must_use]
+    pub fn with_blocked_groups(mut self, counts: &BTreeMap<QueueKey, u64>) -> Self {
+        let lists = self.by_account.values_mut().chain(self.unmerged.values_mut());
+        let findings = lists.chain(self.by_queue.values_mut()).flatten();
+
+        for finding in findings.chain(&mut self.all) {
+            if finding.code == FindingCode::GroupBlocked
+                && let Some(key) = queue_key(&finding.subject)
+            {
+                finding.numbers.blocked_groups = counts.get(&key).copied();
+            }
+        }
+        self
     }
 
     /// Returns the state of the subscription that owns a queue, if the queue belongs to a webhook.
@@ -147,19 +166,36 @@ impl QueueFindings {
         sees_webhooks: bool,
         only: Option<TenantId>,
     ) -> Vec<&Finding> {
-        let accounts = match (only, permitted) {
-            (Some(account), _) => vec![account],
-            (None, Some(own)) => own.iter().copied().collect(),
-            (None, None) if sees_webhooks => return self.all.iter().collect(),
-            (None, None) => self
-                .by_account
-                .keys()
-                .filter(|key| !key.1)
-                .map(|key| key.0)
-                .collect::<Vec<_>>(),
+        if only.is_none() && permitted.is_none() && sees_webhooks {
+            return self.all.iter().collect();
+        }
+        self.select(&self.by_account, permitted, sees_webhooks, only)
+    }
+
+    /// Returns the findings of [`Self::visible`] without merging them.
+    pub fn visible_unmerged(
+        &self,
+        permitted: Option<&BTreeSet<TenantId>>,
+        sees_webhooks: bool,
+        only: Option<TenantId>,
+    ) -> Vec<&Finding> {
+        self.select(&self.unmerged, permitted, sees_webhooks, only)
+    }
+
+    fn select<'a>(
+        &'a self,
+        findings: &'a ByAccount,
+        permitted: Option<&BTreeSet<TenantId>>,
+        sees_webhooks: bool,
+        only: Option<TenantId>,
+    ) -> Vec<&'a Finding> {
+        let accounts: BTreeSet<TenantId> = match (only, permitted) {
+            (Some(account), _) => BTreeSet::from([account]),
+            (None, Some(own)) => own.clone(),
+            (None, None) => findings.keys().map(|key| key.0).collect(),
         };
 
-        let of_account = |account| self.by_account.range((account, false)..=(account, sees_webhooks));
+        let of_account = |account| findings.range((account, false)..=(account, sees_webhooks));
         let own = accounts.into_iter().flat_map(of_account);
 
         // Show partition-wide counts only in the view of all accounts, because such a count includes accounts that the
@@ -172,6 +208,14 @@ impl QueueFindings {
 
         own.flat_map(|(_, lines)| lines).chain(shared).collect()
     }
+}
+
+/// Merges the similar findings of each account.
+fn merged(findings: &ByAccount, now: WallTime) -> ByAccount {
+    let accounts = findings.iter();
+    accounts
+        .map(|(key, own)| (*key, lines(own.iter(), now)))
+        .collect()
 }
 
 /// Returns the number and the bytes of each account's spare copies, which are evicted before a quota rejects anything.

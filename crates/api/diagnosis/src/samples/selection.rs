@@ -10,19 +10,28 @@ use serde::{Deserialize, Serialize};
 use types::QueueKey;
 
 use super::filter::{Filter, Selection};
-use super::outlook::OutlookState;
+use super::outlook::{Outlook, OutlookState};
 use super::sample::{Sample, SampledQueue};
 use super::track::{Rates, rounded};
 
+/// A function that returns the outlook with which a list labels a queue.
+type OutlookOf<'a> = &'a dyn Fn(&SampledQueue) -> Outlook;
+
 impl Sample {
-    pub fn select(&self, filter: &Filter) -> Arc<Selection> {
-        self.selections
-            .find_or_make(filter, || Selection::new(self, filter))
+    /// Returns the queues that `filter` selects, in its order.
+    pub fn select(&self, filter: &Filter, outlook_of: OutlookOf<'_>) -> Arc<Selection> {
+        let make = || Selection::new(self, filter, outlook_of);
+
+        // A label can change while the sample stays the same, for example when an account is suspended.
+        if filter.sorted_by() == Sort::Outlook {
+            return Arc::new(make());
+        }
+        self.selections.find_or_make(filter, make)
     }
 }
 
 impl Selection {
-    fn new(sample: &Sample, filter: &Filter) -> Self {
+    fn new(sample: &Sample, filter: &Filter, outlook_of: OutlookOf<'_>) -> Self {
         let mut counts = QueueCounts::default();
         let mut sums = QueueSums::default();
         let mut rates = Rates::default();
@@ -57,7 +66,7 @@ impl Selection {
             counts.dead_letters += usize::from(is_shown(Show::DeadLetters, queue));
             counts.paused += usize::from(is_shown(Show::Paused, queue));
             if is_shown(filter.show, queue) {
-                found.push((rank(filter.sorted_by(), queue), index));
+                found.push((rank(filter.sorted_by(), queue, outlook_of), index));
             }
         }
 
@@ -77,12 +86,18 @@ impl Selection {
 
     /// Returns the number of selected queues that belong to earlier pages, up to and including `end`. The last queue of
     /// the previous page may have moved or been deleted since.
-    pub fn passed(&self, sample: &Sample, filter: &Filter, end: &PageEnd) -> usize {
+    pub fn passed(
+        &self,
+        sample: &Sample,
+        filter: &Filter,
+        end: &PageEnd,
+        outlook_of: OutlookOf<'_>,
+    ) -> usize {
         self.places.partition_point(|index| {
             let queue = &sample.queues()[*index];
             filter
                 .compare(
-                    (rank(filter.sorted_by(), queue), queue.view.key()),
+                    (rank(filter.sorted_by(), queue, outlook_of), queue.view.key()),
                     (end.rank, &end.key),
                 )
                 .is_le()
@@ -132,7 +147,7 @@ const fn is_shown(show: Show, queue: &SampledQueue) -> bool {
 }
 
 /// Returns the primary sort key of a queue. Ties are broken by account and name.
-fn rank(sort: Sort, queue: &SampledQueue) -> u64 {
+fn rank(sort: Sort, queue: &SampledQueue, outlook_of: OutlookOf<'_>) -> u64 {
     let view = &queue.view;
     let rates = queue.rates.unwrap_or_default();
     match sort {
@@ -146,15 +161,16 @@ fn rank(sort: Sort, queue: &SampledQueue) -> u64 {
         // Queues without a due message rank below all others, and among themselves in the order of `Oldest`.
         Sort::OldestDue => match queue.due_from {
             Some(from) => u64::MAX - from,
-            None => rank(Sort::Oldest, queue) / 2,
+            None => rank(Sort::Oldest, queue, outlook_of) / 2,
         },
         Sort::Bytes => view.bytes,
         Sort::Sent => (rates.sent * 1_000.0).round() as u64,
         Sort::Deleted => (rates.deleted * 1_000.0).round() as u64,
         Sort::DeadLetters => queue.dead_letters.map_or(0, |messages| messages + 1),
         Sort::Outlook => {
-            let calm = u64::from(queue.outlook.state != OutlookState::Idle);
-            let trouble = queue.outlook.level.map_or(calm, |level| level as u64 + 2);
+            let outlook = outlook_of(queue);
+            let calm = u64::from(outlook.state != OutlookState::Idle);
+            let trouble = outlook.level.map_or(calm, |level| level as u64 + 2);
             trouble << 40 | view.counters.visible.min((1 << 40) - 1)
         }
     }
@@ -168,9 +184,9 @@ pub struct PageEnd {
 }
 
 impl PageEnd {
-    pub fn at(queue: &SampledQueue, sort: Sort) -> Self {
+    pub fn at(queue: &SampledQueue, sort: Sort, outlook_of: OutlookOf<'_>) -> Self {
         Self {
-            rank: rank(sort, queue),
+            rank: rank(sort, queue, outlook_of),
             key: queue.view.key().clone(),
         }
     }
@@ -203,7 +219,12 @@ mod tests {
     use types::{LogIndex, MessageId, Timestamp, WallTime};
 
     use super::*;
+    use crate::samples::outlook::OutlookLevel;
     use crate::samples::sample::BrokerReading;
+
+    fn sampled(queue: &SampledQueue) -> Outlook {
+        queue.outlook
+    }
 
     fn apply(partition: &mut Partition, command: &Command) -> Outcome {
         let context = Context {
@@ -261,22 +282,50 @@ mod tests {
     }
 
     fn listed<'a>(sample: &'a Sample, filter: &Filter, after: Option<&str>) -> Vec<&'a SampledQueue> {
-        let selection = sample.select(filter);
+        let selection = sample.select(filter, &sampled);
         let passed = after.map_or(0, |end| {
-            selection.passed(sample, filter, &PageEnd::parse(end).unwrap())
+            selection.passed(sample, filter, &PageEnd::parse(end).unwrap(), &sampled)
         });
         let places = selection.places[passed..].iter();
         places.map(|index| &sample.queues()[*index]).collect()
     }
 
     #[test]
+    fn the_order_by_outlook_follows_the_present_labels() {
+        let sample = sample(&mut partition());
+        let filter = Filter {
+            sort: Sort::Outlook,
+            ..Filter::default()
+        };
+
+        for name in ["q4", "q8"] {
+            let label = |queue: &SampledQueue| {
+                if queue.view.key().name.as_str() == name {
+                    Outlook::attention(OutlookLevel::Critical, sample.at)
+                } else {
+                    queue.outlook
+                }
+            };
+            let selection = sample.select(&filter, &label);
+            let first = &sample.queues()[selection.places[0]];
+            assert_eq!(first.view.key().name.as_str(), name);
+
+            let end = PageEnd::at(first, Sort::Outlook, &label);
+            assert_eq!(selection.passed(&sample, &filter, &end, &label), 1);
+        }
+    }
+
+    #[test]
     fn those_who_ask_for_the_same_share_one_selection() {
         let sample = sample(&mut partition());
         let with = |text: &str| {
-            sample.select(&Filter {
-                text: text.to_owned(),
-                ..Filter::default()
-            })
+            sample.select(
+                &Filter {
+                    text: text.to_owned(),
+                    ..Filter::default()
+                },
+                &sampled,
+            )
         };
         assert!(Arc::ptr_eq(&with("Q1"), &with("Q1")));
         assert_eq!([with("Q1").places.len(), with("9").places.len()], [11, 2]);
@@ -298,7 +347,7 @@ mod tests {
         };
         apply(&mut partition, &purge);
         let second = sample(&mut partition);
-        let end = PageEnd::at(before[1], sort).to_string();
+        let end = PageEnd::at(before[1], sort, &sampled).to_string();
         assert_eq!(
             listed(&second, &filter, Some(&end))[0].view.key(),
             before[2].view.key()
@@ -339,7 +388,7 @@ mod tests {
                         break;
                     };
                     seen.extend(keys(&page));
-                    after = Some(PageEnd::at(last, sort).to_string());
+                    after = Some(PageEnd::at(last, sort, &sampled).to_string());
                     apply(&mut partition, &Command::DeleteQueue { queue: last.view.id });
                 }
                 assert_eq!((seen.len(), &seen), (20, &all), "{filter:?}");

@@ -10,6 +10,7 @@ use super::{
     Access, ApiError, Call, CallParams, Context, EmptyBody, READER, Reply, Shape, Time, filter, holds_of,
     invalid, parse_state, queue,
 };
+use crate::hold_reasons::HoldReasons;
 use crate::view::listed_job;
 
 pub(crate) struct ListJobs;
@@ -75,13 +76,14 @@ impl Call for ListJobs {
             return Ok(context.reply(&empty));
         }
 
+        let reasons = HoldReasons::new(holds);
         let snapshots = &path.resources.snapshots;
         let page = snapshots.read(context.broker, key.tenant, |snapshot| {
             let mut jobs = snapshot.list(summary.home, &search, max + 1);
             context.broker.decrypt_texts(&mut jobs)?;
 
             let listed = jobs.iter().take(max).map(|job| {
-                let summary = SummaryJson::new(job, holds.reason_for(job), now)
+                let summary = SummaryJson::new(job, reasons.reason_for(job), now)
                     .with_held_back(snapshot.is_held_back(summary.home, job));
                 listed_job(path.queue, job, summary)
             });

@@ -15,6 +15,7 @@ use super::{
     Access, ApiError, Call, CallParams, Context, EmptyBody, JobRefusal, READER, Reply, Shape, holds_of,
     invalid, parse_field, queue, refused, with_access,
 };
+use crate::hold_reasons::HoldReasons;
 use crate::plain;
 use crate::view::{reveal_error, timeline_view};
 
@@ -76,7 +77,7 @@ impl Call for ShowJob {
         }
 
         let hold = if job.state == State::Queued {
-            holds_of(context, &key).await?.reason_for(&job)
+            HoldReasons::new(holds_of(context, &key).await?).reason_for(&job)
         } else {
             None
         };

@@ -30,8 +30,10 @@ pub enum WaitReason {
     Message,
     /// The workflow is sleeping.
     Sleep,
-    /// The job is due, but its queue or its group has reached a limit, or its group is held.
+    /// The job is due, but its queue or its group has reached a limit.
     Limit,
+    /// The job is due, but a worker has held its group back.
+    GroupHeld,
     /// The job is due, but its queue is paused.
     Paused,
     /// The job has failed for good, and waits for a worker that has its failure hook.
@@ -40,7 +42,7 @@ pub enum WaitReason {
 
 impl WaitReason {
     /// All reasons.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 13] = [
         Self::Retry,
         Self::Unsupported,
         Self::Snoozed,
@@ -51,6 +53,7 @@ impl WaitReason {
         Self::Message,
         Self::Sleep,
         Self::Limit,
+        Self::GroupHeld,
         Self::Paused,
         Self::OnFailure,
     ];
@@ -68,6 +71,7 @@ impl WaitReason {
             Self::Message => "message",
             Self::Sleep => "sleep",
             Self::Limit => "limit",
+            Self::GroupHeld => "group_held",
             Self::Paused => "paused",
             Self::OnFailure => "on_failure",
         }
@@ -76,7 +80,7 @@ impl WaitReason {
     /// Returns the state of the jobs that wait for this reason.
     pub const fn state(self) -> State {
         match self {
-            Self::Scheduled | Self::Limit | Self::Paused => State::Queued,
+            Self::Scheduled | Self::Limit | Self::GroupHeld | Self::Paused => State::Queued,
             Self::Retry
             | Self::Unsupported
             | Self::Snoozed

@@ -27,8 +27,8 @@ impl Diagnosis {
     /// Fetches the findings, which may be up to `max_age` seconds old.
     pub(super) fn fetch(operator: &Operator, max_age: Option<u32>) -> Self {
         let query = FindingsQuery {
-            tenant: None,
             max_age,
+            ..FindingsQuery::default()
         };
         Self::new(operator.fetch_document::<ListFindings>(&Nothing {}, &query))
     }

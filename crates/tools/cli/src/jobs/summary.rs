@@ -9,7 +9,7 @@ use crate::display::output::or_dash;
 use crate::display::time::age;
 
 /// The values of `--waiting-for`.
-pub(super) const WAIT_REASONS: [&str; 13] = [
+pub(super) const WAIT_REASONS: [&str; 14] = [
     "retry",
     "unsupported",
     "on_failure",
@@ -22,6 +22,7 @@ pub(super) const WAIT_REASONS: [&str; 13] = [
     "children",
     "room",
     "limit",
+    "group_held",
     "paused",
 ];
 
@@ -93,6 +94,7 @@ pub(super) fn wait(job: &Job, now: Timestamp) -> Option<String> {
         ("unsupported", _) => format!("a worker for {}", job.kind.as_deref().unwrap_or("it")),
         ("on_failure", _) => "its failure hook".to_owned(),
         ("limit", _) => "a limit of the queue".to_owned(),
+        ("group_held", _) => "the end of its group's hold".to_owned(),
         ("paused", _) => "the paused queue".to_owned(),
         _ => reason.to_owned(),
     })

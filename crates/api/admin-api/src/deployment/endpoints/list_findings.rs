@@ -3,7 +3,7 @@
 pub(crate) use admin_model::findings::ListFindings;
 use admin_model::findings::{ExpiringCredential, FindingCode, FindingList, FindingsQuery};
 use broker::{Broker, BrokerError};
-use diagnosis::findings::{Finding, SentFinding, lines, of_unreadable_queues};
+use diagnosis::findings::{Finding, SentFinding, lines, of_unreadable_queues, page_of};
 use serde::{Deserialize, Serialize};
 use types::TenantId;
 
@@ -16,6 +16,9 @@ use crate::routing::endpoint::{Access, AdminAnswer, Call, Endpoint};
 use crate::state::resolver::Resolver;
 use crate::topics::subscriptions::{sees_secrets, without_path};
 
+/// Number of findings in a page of one code.
+const PAGE: usize = 100;
+
 /// Returns whether `caller` may see `finding`. A finding about an expiring or expired token is visible only to admins
 /// and to the token's owner.
 fn is_shown_to(finding: &Finding, caller: &Caller) -> bool {
@@ -27,6 +30,16 @@ fn is_shown_to(finding: &Finding, caller: &Caller) -> bool {
         || finding.numbers.credential.as_deref().is_some_and(is_own)
 }
 
+/// Returns the public form of findings, without the paths of webhooks' URLs unless `caller` may see secrets.
+fn documents(mut findings: Vec<Finding>, caller: &Caller) -> Vec<admin_model::findings::Finding> {
+    if !sees_secrets(caller) {
+        for finding in &mut findings {
+            finding.numbers.url = finding.numbers.url.take().map(without_path);
+        }
+    }
+    findings.iter().map(Finding::document).collect()
+}
+
 /// A request for the findings about one partition's queues.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct FindingsQuestion {
@@ -34,6 +47,9 @@ pub(crate) struct FindingsQuestion {
     /// Always true. Without this field, an instance of 0.4.0 returns only some of its findings.
     accepts_any_code: bool,
     max_age: Option<u32>,
+    /// The code whose findings are wanted unmerged, and the maximum number of them.
+    #[serde(default)]
+    unmerged: Option<(FindingCode, usize)>,
 }
 
 impl Endpoint for ListFindings {
@@ -47,15 +63,21 @@ impl Endpoint for ListFindings {
         call: Call<Self>,
     ) -> Result<FindingList, AdminAnswer> {
         let context = &call.context;
-        let FindingsQuery { tenant, max_age } = call.query;
-        let only = tenant
-            .map(|named| resolver.own_account(&context.caller, &named))
-            .transpose()?;
+        let FindingsQuery {
+            tenant,
+            max_age,
+            code,
+            after,
+        } = call.query;
+        let start = after.unwrap_or_default();
+        let end = start.saturating_add(PAGE);
+        let only = resolver.optional_account(&context.caller, tenant.as_deref())?;
 
         let question = FindingsQuestion {
             only,
             accepts_any_code: true,
             max_age,
+            unmerged: code.map(|code| (code, end.saturating_add(1))),
         };
         let (survey, gathered) = tokio::join!(
             surveyor.survey(max_age),
@@ -86,16 +108,16 @@ impl Endpoint for ListFindings {
         } else {
             of_unreadable_queues(&survey.findings, now)
         };
-        let mut findings = lines(of_nodes.chain(&of_queues).chain(&unread), now);
-        if !sees_secrets(&context.caller) {
-            for finding in &mut findings {
-                finding.numbers.url = finding.numbers.url.take().map(without_path);
-            }
-        }
+        let all = of_nodes.chain(&of_queues).chain(&unread);
+        let (findings, has_more) = match code {
+            Some(code) => page_of(all, code, start..end, now),
+            None => (lines(all, now), false),
+        };
 
         let nodes = || survey.nodes.iter();
         Ok(FindingList {
-            findings: findings.iter().map(Finding::document).collect(),
+            findings: documents(findings, &context.caller),
+            next: has_more.then_some(end),
             complete: has_all_queues && survey.is_complete(),
             knows_queues,
             node: nodes()
@@ -122,14 +144,15 @@ impl Question for FindingsQuestion {
         let found = checkup.queue_findings(self.max_age).await;
         let found = found.ok_or_else(|| refused(&BrokerError::Unavailable(broker.partition_id())))?;
 
-        Ok(found
-            .visible(
-                context.caller.accounts(),
-                context.caller.sees_webhook_queues(),
-                self.only,
-            )
-            .into_iter()
-            .map(SentFinding::from)
-            .collect())
+        let accounts = context.caller.accounts();
+        let sees_webhooks = context.caller.sees_webhook_queues();
+        let Some((code, max)) = self.unmerged else {
+            let merged = found.visible(accounts, sees_webhooks, self.only);
+            return Ok(merged.into_iter().map(SentFinding::from).collect());
+        };
+
+        let all = found.visible_unmerged(accounts, sees_webhooks, self.only);
+        let (first, _) = page_of(all.into_iter(), code, 0..max, broker.wall_now());
+        Ok(first.iter().map(SentFinding::from).collect())
     }
 }

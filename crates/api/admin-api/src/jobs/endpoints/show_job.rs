@@ -8,7 +8,7 @@ use broker::{Broker, BrokerError};
 use job_core::limits::REMEMBERED_SECONDS;
 use job_core::{ErrorDetail, Job, JobId, State, WaitReason};
 use queue_core::{Content, QueueError, QueueView};
-use rest_api::metadata_of;
+use rest_api::{HoldReasons, metadata_of};
 use rest_model::backoff::BackoffJson;
 use rest_model::timeline::EarlierErrorJson;
 use schemars::JsonSchema;
@@ -207,7 +207,8 @@ impl Endpoint for ShowJob {
 
         let holds = broker.job_holds(vec![key.clone()]).await;
         let holds = holds.map_err(|error| refused(&error))?;
-        let hold = holds.first().and_then(|holds| holds.reason_for(&job));
+        let reasons = holds.into_iter().next().map(HoldReasons::new);
+        let hold = reasons.and_then(|reasons| reasons.reason_for(&job));
 
         let detail = job_detail(broker, directory, &key, &job, (hold, is_held_back), revealed);
         Ok(JobDetail { output, ..detail })

@@ -8,7 +8,7 @@ use admin_model::queues::{QuarantineSums, Queue, QueueCounts, QueueList, QueueSu
 use api_core::ApiCore;
 use broker::Broker;
 use diagnosis::findings::Watch;
-use diagnosis::samples::{Filter, PageEnd, Sample, Window, add_sums};
+use diagnosis::samples::{Filter, PageEnd, Sample, SampledQueue, Window, add_sums};
 use serde::{Deserialize, Serialize};
 use types::PartitionId;
 
@@ -147,18 +147,19 @@ impl Question for QueuesQuestion {
     ) -> Result<QueuesPart, AdminAnswer> {
         let sample = sampler.sample_within(self.max_age).await?;
         let findings = checkup.findings_of(&sample).await;
-        let selection = sample.select(&self.filter);
+        let describer = Describer::new(broker, core, directory, watch, &sample, &findings);
+        let outlook_of = |queue: &SampledQueue| describer.outlook(queue);
+        let selection = sample.select(&self.filter, &outlook_of);
 
         let passed = self
             .after
             .as_ref()
-            .map_or(0, |end| selection.passed(&sample, &self.filter, end));
+            .map_or(0, |end| selection.passed(&sample, &self.filter, end, &outlook_of));
         let rest = selection
             .places
             .get(passed.saturating_add(self.skip)..)
             .unwrap_or_default();
 
-        let describer = Describer::new(broker, core, directory, watch, &sample, &findings);
         let window = self.history_minutes.map(Window::minutes);
         let queues = rest.iter().take(self.max).map(|place| {
             let queue = &sample.queues()[*place];
@@ -166,7 +167,10 @@ impl Question for QueuesQuestion {
             let described = self
                 .describes
                 .then(|| EncodedJson::new(&describer.queue(queue, window.map(line))));
-            (PageEnd::at(queue, self.filter.sorted_by()), described)
+            (
+                PageEnd::at(queue, self.filter.sorted_by(), &outlook_of),
+                described,
+            )
         });
 
         Ok(QueuesPart {

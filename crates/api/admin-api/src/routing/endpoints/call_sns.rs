@@ -26,6 +26,16 @@ impl Endpoint for CallSns {
         let tenant = resolver.own_account(&context.caller, &tenant)?;
         context.caller.check_sns(&action, &call.body)?;
 
+        let protocol = call.body.get("Protocol").map(String::as_str);
+        if action == "Subscribe"
+            && matches!(protocol, Some("http" | "https"))
+            && let Some(url) = call.body.get("Endpoint")
+        {
+            resolver
+                .reject_queue_url(context, tenant, url, "/Endpoint")
+                .await?;
+        }
+
         let called = call_sns(sns, context, tenant, &action, &call.body);
         let output = audit.record(&context.caller, called).await??;
 

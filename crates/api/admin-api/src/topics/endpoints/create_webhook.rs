@@ -15,6 +15,7 @@ use crate::protocol::rule::Rule;
 use crate::routing::endpoint::{Access, AdminAnswer, Call, Endpoint, StatusCode};
 use crate::state::account_calls::call_sns;
 use crate::state::audit_log::{AuditLog, AuditNote};
+use crate::state::resolver::Resolver;
 use crate::topics::subscriptions::TopicFinder;
 
 type Strings = BTreeMap<String, String>;
@@ -27,10 +28,10 @@ impl Endpoint for CreateWebhook {
     const SUMMARY: &'static str = "Adds a plain webhook to a topic; needs the right to read bodies";
     const STATUS: StatusCode = StatusCode::CREATED;
     const ACCESS: Access = Access::Operator;
-    type Services = (TopicFinder, ApiCore, RestApi, SnsApi, AuditLog);
+    type Services = (TopicFinder, Resolver, ApiCore, RestApi, SnsApi, AuditLog);
 
     async fn run(
-        (topic_finder, core, rest, sns, audit): &Self::Services,
+        (topic_finder, resolver, core, rest, sns, audit): &Self::Services,
         call: Call<Self>,
     ) -> Result<CreatedWebhook, AdminAnswer> {
         let context = &call.context;
@@ -44,6 +45,10 @@ impl Endpoint for CreateWebhook {
         let (topic, _) = topic_finder.topic(&context.caller, &call.path, None).await?;
         let key = topic.key.clone();
         let topic_arn = key.arn(&core.options().region);
+
+        resolver
+            .reject_queue_url(context, key.tenant, &url, "/url")
+            .await?;
 
         let read = rest.read_webhook(&key, &context.host, &url, &secret);
         let mut wanted = read.map_err(|error| {

@@ -273,9 +273,12 @@ fn page_of_dropped(finding: &Finding) -> ConsolePage {
 fn blocked_group(finding: &Finding) -> Option<Sentence> {
     let numbers = &finding.numbers;
     let code = numbers.error_code.as_ref();
+    let groups = numbers.blocked_groups.filter(|groups| *groups > 1);
+    let among = groups.map(|groups| format!(" (one of {})", grouped(groups)));
     let problem = format!(
-        "group{} blocked for {}, {} waiting",
+        "group{}{} blocked for {}, {} waiting",
         clause(" ", numbers.group.as_ref()),
+        among.unwrap_or_default(),
         duration(finding.age_seconds),
         amount(numbers.count, "message")?
     );

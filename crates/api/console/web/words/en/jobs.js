@@ -239,6 +239,7 @@ export default {
     children: "[{children} ]{children|child|children}[ of {name}]",
     room: "room in the account",
     limit: "a limit of the queue",
+    group_held: "the end of its group's hold",
     paused: "the queue is paused",
     message: "message[ on {name}]",
   },
@@ -253,7 +254,8 @@ export default {
   obstacles: {
     unsupported: "*Waiting for a worker that supports[ {kind},] version {payload_version}.*",
     on_failure: "*Waiting for a worker to run its failure hook.* The job makes no further attempt.",
-    limit: "*Waiting for a limit:* the concurrency or the rate of its queue or group is used up, or a worker has snoozed the group.",
+    limit: "*Waiting for a limit:* the concurrency or the rate of its queue or group is used up.",
+    group_held: "*Its group is held back:* a worker has snoozed the whole group.",
     paused: "*Waiting, because its queue is paused.*",
   },
   sendSignal: "Send signal",

@@ -240,6 +240,7 @@ export default {
     children: "[{children} ]{children|hija|hijas}[ de {name}]",
     room: "espacio en la cuenta",
     limit: "un límite de la cola",
+    group_held: "el fin de la retención de su grupo",
     paused: "la cola está en pausa",
     message: "mensaje[ en {name}]",
   },
@@ -254,7 +255,8 @@ export default {
   obstacles: {
     unsupported: "*Espera a un worker que admita[ {kind},] la versión {payload_version}.*",
     on_failure: "*Espera a que un worker ejecute su hook de fallo.* La tarea no hace más intentos.",
-    limit: "*Espera por un límite:* la concurrencia o el ritmo de su cola o de su grupo están agotados, o un worker ha pospuesto el grupo.",
+    limit: "*Espera por un límite:* la concurrencia o el ritmo de su cola o de su grupo están agotados.",
+    group_held: "*Su grupo está retenido:* un worker ha pospuesto todo el grupo.",
     paused: "*Espera porque su cola está en pausa.*",
   },
   sendSignal: "Enviar señal",

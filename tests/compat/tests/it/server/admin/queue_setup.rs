@@ -152,7 +152,60 @@ fn a_deletion_names_what_it_breaks_and_a_finding_follows() -> Result<()> {
     shell.done("queue delete dead --yes")?;
     check("dead does not exist")?;
     shell.done("queue set orders --dlq orders --max-receives 3")?;
-    check("its own dead-letter queue")
+    check("its own dead-letter queue")?;
+
+    shell.done("queue set orders --dlq closed --max-receives 3")?;
+    let denial = json!({ "redrivePermission": "denyAll" }).to_string();
+    let settings = json!({ "attributes": { "RedriveAllowPolicy": denial } });
+    server.admin().patch(&format!("{QUEUES}/closed"), settings)?;
+    check("closed does not allow it as a source")
+}
+
+#[test]
+fn a_subscription_takes_no_url_of_a_queue_and_reports_a_deleted_dead_letter_queue() -> Result<()> {
+    let server = Server::dev()?;
+    let admin = server.admin();
+    let shell = Shell::operator(&server);
+    run(
+        &shell,
+        &["topic create events", "queue create orders", "queue create dead"],
+    )?;
+    let topic = format!("arn:aws:sns:us-east-1:{ACCOUNT}:events");
+    let subscribe = format!("/tenants/{ACCOUNT}/sns/Subscribe");
+
+    let url = format!("{}/{ACCOUNT}/orders", server.sqs_url());
+    for (path, input) in [
+        (
+            format!("/topics/{ACCOUNT}/events/webhooks"),
+            json!({ "url": url }),
+        ),
+        (
+            subscribe.clone(),
+            json!({ "TopicArn": topic, "Protocol": "http", "Endpoint": url }),
+        ),
+    ] {
+        let (status, answer) = admin.try_call(&format!("POST {path}"), &input)?;
+        assert_eq!(status, 400, "{answer}");
+        ensure!(
+            answer.to_string().contains("subscribe the queue orders"),
+            "{answer}"
+        );
+    }
+
+    let input = json!({
+        "TopicArn": topic,
+        "Protocol": "sqs",
+        "Endpoint": arn("orders"),
+        "Attributes.entry.1.key": "RedrivePolicy",
+        "Attributes.entry.1.value": json!({ "deadLetterTargetArn": arn("dead") }).to_string(),
+    });
+    admin.post(&subscribe, input)?;
+    shell.done("queue delete dead --yes")?;
+
+    let finding = admin.wait_for_finding("dead_letter_queue_unusable")?;
+    assert_eq!(finding["variant"], "subscription");
+    assert_eq!(finding["subject"]["topic"], "events");
+    Ok(())
 }
 
 #[test]

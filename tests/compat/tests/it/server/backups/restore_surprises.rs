@@ -90,6 +90,10 @@ fn check_paused(trial: &Server, restored: &Value, [confirmed, pending]: &[Endpoi
     )?;
     ensure!(!tags.to_string().contains("restore"), "{tags}");
 
+    let exports = trial.admin().get("/queues/shop/exports")?;
+    assert_eq!(exports["outlook"]["state"], "restore_paused");
+    assert_eq!(exports["outlook"]["level"], "critical");
+
     let resumed = resume(trial, restored)?;
     let counts = ["webhooks", "confirmations", "schedules"].map(|field| resumed[field].clone());
     assert_eq!(json!(counts), json!([2, 1, 1]));

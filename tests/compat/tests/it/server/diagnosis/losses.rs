@@ -228,6 +228,11 @@ fn a_blocked_group_names_its_message_until_that_is_deleted() -> Result<()> {
     server.advance(61 * MINUTE)?;
     let blocked = find(&server, "code", "group_blocked")?;
     ensure!(blocked["group"] == "g" && blocked["count"] == 20, "{blocked}");
+    harness::eventually(|| {
+        let counted = server.admin().get("/findings?code=group_blocked")?;
+        ensure!(counted["findings"][0]["blocked_groups"] == 1, "{counted}");
+        Ok(())
+    })?;
     ensure!(outlook(&server, "steps.fifo")? == "blocked");
     check_printed(&server, "blocked for 1")?;
     let shown = Shell::operator(&server).done(&[

@@ -408,8 +408,8 @@ fn holds_rates_hooks_lifetimes_and_pauses_survive_a_failover() -> Result<()> {
     );
 
     ensure!(caller.done("POST /claims/exports", &json!({}))?["jobs"] == json!([]));
-    for id in ["/held-2", "/limited-2"] {
-        ensure!(get(&caller, id)?["wait"]["reason"] == "limit");
+    for (id, reason) in [("/held-2", "group_held"), ("/limited-2", "limit")] {
+        ensure!(get(&caller, id)?["wait"]["reason"] == reason);
     }
     Ok(())
 }

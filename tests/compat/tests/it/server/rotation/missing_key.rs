@@ -168,6 +168,12 @@ fn a_restored_webhook_whose_key_is_gone_is_reported_and_keeps_its_messages() -> 
         listed.to_string().contains(r#""state":"seal_key_missing""#),
         "{listed}"
     );
+    harness::eventually(|| {
+        let queues = node.admin().get("/queues?sort=outlook")?;
+        ensure!(queues["queues"][0]["outlook"]["state"] == "locked", "{queues}");
+        ensure!(queues["queues"][0]["outlook"]["level"] == "critical", "{queues}");
+        Ok(())
+    })?;
     node.rest()
         .key(&key)
         .call("POST /publish/events", json!("kept"))?;

@@ -120,6 +120,16 @@ fn held_groups_are_listed_with_their_reason_and_their_waiting_jobs() -> Result<(
     assert_eq!(column(&held["groups"], "reason"), json!(["hold", "rate"]));
     assert_eq!(column(&held["groups"], "waiting"), json!([2, 1]));
 
+    for (id, reason) in [("a-2", "group_held"), ("b-2", "limit")] {
+        assert_eq!(
+            caller.get(&format!("/jobs/flows/{id}"))?["wait"]["reason"],
+            reason
+        );
+
+        let rows = server.admin().get(&format!("/jobs?wait={reason}"))?;
+        assert_eq!(column(&rows["jobs"], "id"), json!([id]));
+    }
+
     let first = caller.get("/limits/flows/groups?max=1")?;
     assert_eq!(first["total"], 2);
     let next = first["next"].as_str().context("a next page")?;
