@@ -57,9 +57,16 @@ impl Finding {
         (self.known_code().entry().remedy)(self)
     }
 
-    /// Returns the URL of the webhook, if the finding is about a webhook's queue.
-    fn webhook_of_queue(&self) -> Option<&String> {
-        self.subject.queue.as_ref().and(self.numbers.url.as_ref())
+    /// Returns the URL of the webhook, if the finding is about a webhook's queue, dropped messages or replay.
+    fn webhook_url(&self) -> Option<&String> {
+        let code = self.known_code();
+        let is_of_deliveries = matches!(code, FindingCode::MessagesDropped | FindingCode::ReplayStopped);
+
+        if is_of_deliveries || self.subject.queue.is_some() {
+            self.numbers.url.as_ref()
+        } else {
+            None
+        }
     }
 
     /// Sets `message`, `variant`, `age_text` and `page`. The page depends on `remedy`, so set that field first.
@@ -68,7 +75,7 @@ impl Finding {
 
         // A finding from another version can have an unknown code, or lack a detail.
         let sentence = (entry.sentence)(self).unwrap_or_else(|| self.code.replace('_', " ").into());
-        self.message = Some(match self.webhook_of_queue() {
+        self.message = Some(match self.webhook_url() {
             Some(url) => format!("webhook {url}: {}", sentence.text),
             None => sentence.text,
         });
@@ -167,5 +174,33 @@ mod tests {
         ] {
             assert_eq!(described(code, json!({})).age_text.as_deref(), expected, "{code}");
         }
+    }
+
+    fn message_of(code: FindingCode, mut finding: Finding) -> String {
+        finding.code = code.name().to_owned();
+        finding.describe();
+        finding.message.unwrap()
+    }
+
+    #[test]
+    fn dropped_messages_and_stopped_replays_name_their_webhook() {
+        let mut finding = Finding::default();
+        finding.numbers.url = Some("https://example.com/a".to_owned());
+
+        for code in [FindingCode::MessagesDropped, FindingCode::ReplayStopped] {
+            let text = message_of(code, finding.clone());
+            assert!(text.starts_with("webhook https://example.com/a: "), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_blocked_group_is_one_of_all_blocked_groups() {
+        let mut finding = Finding::default();
+        finding.numbers.group = Some("g".to_owned());
+        finding.numbers.count = Some(2);
+        finding.numbers.blocked_groups = Some(7);
+
+        let text = message_of(FindingCode::GroupBlocked, finding);
+        assert!(text.starts_with("group g (one of 7) blocked for "), "{text}");
     }
 }
