@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use admin_model::english::counted;
-use tokio::time::sleep;
+use tokio::time::interval;
 
 use crate::messages::scan::Scan;
 use crate::protocol::answer::AdminAnswer;
@@ -95,8 +95,9 @@ impl ExportNotes {
 
     /// Waits until an export has ended, or records its count once the client has stopped requesting pages.
     async fn note_if_abandoned(self, export: String, actor: String, target: String) {
+        let mut checks = interval(IDLE_MAX);
         let count = loop {
-            sleep(IDLE_MAX).await;
+            checks.tick().await;
 
             let mut exports = self.recent.exports.lock();
             let Some(&(count, last_page)) = exports.get(&export) else {
