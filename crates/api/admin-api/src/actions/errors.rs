@@ -5,18 +5,9 @@ use queue_core::ActionRepeat;
 use serde_json::{Map, Value};
 
 use super::subject::Subject;
-use super::terms::{CONDITION_HEADER, ID_HEADER};
+use super::terms::{CONDITION_HEADER, ID_HEADER, bad_header};
 use crate::protocol::answer::AdminAnswer;
-use crate::protocol::refusals::{conflict, invalid};
-
-/// Builds the error for a header that breaks a rule, such as "must be a number, got x".
-pub(super) fn bad_header(name: &str, rule: &str) -> AdminAnswer {
-    invalid(
-        format!("the header {name} {rule}"),
-        "the action was not performed",
-        "see /api/v1/openapi.json",
-    )
-}
+use crate::protocol::refusals::conflict;
 
 /// Builds the error for a condition on a request that has no subject.
 pub(super) fn no_subject(reason: &str) -> AdminAnswer {

@@ -4,8 +4,8 @@ use http::HeaderMap;
 use percent_encoding::percent_decode_str;
 
 use super::condition::Condition;
-use super::errors::bad_header;
 use crate::protocol::answer::AdminAnswer;
+use crate::protocol::refusals::invalid;
 
 /// The header with the action's id.
 pub(super) const ID_HEADER: &str = "Idempotency-Key";
@@ -38,6 +38,15 @@ impl Terms {
     pub(super) const fn is_empty(&self) -> bool {
         self.id.is_none() && self.condition.is_none()
     }
+}
+
+/// Builds the error for a header that breaks a rule, such as "must be a number, got x".
+pub(super) fn bad_header(name: &str, rule: &str) -> AdminAnswer {
+    invalid(
+        format!("the header {name} {rule}"),
+        "the action was not performed",
+        "see /api/v1/openapi.json",
+    )
 }
 
 fn text_of<'a>(headers: &'a HeaderMap, name: &str, bytes_max: usize) -> Result<Option<&'a str>, AdminAnswer> {

@@ -8,30 +8,9 @@ use harness::cluster::Trio;
 use harness::{Admin, Server};
 use serde_json::{Value, json};
 
+use crate::fixtures::actions::{expecting, rejected, with_id};
+
 const ACCOUNT: &str = "/tenants/000000000000";
-
-fn expecting(admin: &Admin, fields: &Value) -> Admin {
-    let encoded: String = fields
-        .to_string()
-        .bytes()
-        .map(|byte| format!("%{byte:02X}"))
-        .collect();
-    admin.clone().header("holdfast-expect", &encoded)
-}
-
-fn with_id(admin: &Admin, id: &str) -> Admin {
-    admin.clone().header("idempotency-key", id)
-}
-
-/// Makes a request that must be rejected with this status and code, and returns the error.
-fn rejected(admin: &Admin, request: &str, input: &Value, (status, code): (u16, &str)) -> Result<Value> {
-    let (found, document) = admin.try_call(request, input)?;
-    ensure!(
-        found == status && document["error"]["code"] == code,
-        "{request}: {found} {document}"
-    );
-    Ok(document["error"].clone())
-}
 
 fn claim(admin: &Admin, queue: &str) -> Result<Value> {
     let claimed = admin.post(&format!("{ACCOUNT}/claims/{queue}"), json!({}))?;
@@ -46,35 +25,6 @@ fn send() -> (String, Value) {
 
 fn visible(admin: &Admin) -> Result<Value> {
     Ok(admin.get("/queues/000000000000/orders")?["visible"].clone())
-}
-
-/// Checks that a condition and an id hold through `relayer`, and that `other` knows the id. The account must have the
-/// quarantined job `job` in the queue `exports`; the job stays there.
-pub(crate) fn check_condition_and_id(relayer: &Admin, other: &Admin, account: &str, job: &str) -> Result<()> {
-    let discard = format!("POST /tenants/{account}/jobs/exports/{job}/discard");
-    let outdated = expecting(relayer, &json!({ "state": "queued" }));
-    let error = rejected(&outdated, &discard, &json!({}), (412, "changed"))?;
-    assert_eq!(error["current"]["state"], "quarantined");
-
-    let sqs = format!("/tenants/{account}/sqs");
-    relayer.post(&format!("{sqs}/CreateQueue"), json!({ "QueueName": "once" }))?;
-    let request = format!("POST {sqs}/SendMessage");
-    let input = json!({ "QueueUrl": "once", "MessageBody": "one" });
-    let once = |admin: &Admin| with_id(&expecting(admin, &json!({ "messages": 0 })), "one");
-    let first = once(relayer).call(&request, input.clone())?;
-
-    // Only the instance that has performed the action knows the first response.
-    for admin in [relayer, other] {
-        let (status, repeated) = once(admin).try_call(&request, &input)?;
-        ensure!(
-            repeated == first || repeated["error"]["code"] == "already_done",
-            "{status} {repeated}"
-        );
-    }
-    assert_eq!(relayer.get(&format!("/queues/{account}/once"))?["messages"], 1);
-
-    relayer.post(&format!("{sqs}/DeleteQueue"), json!({ "QueueUrl": "once" }))?;
-    Ok(())
 }
 
 #[test]

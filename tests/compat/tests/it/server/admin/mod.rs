@@ -1,7 +1,7 @@
 //! The admin API, and the commands of operators that call it.
 
 mod chosen_messages;
-pub(crate) mod confirmed_actions;
+mod confirmed_actions;
 mod dead_letter_triage;
 mod definitions;
 mod dropped_messages;

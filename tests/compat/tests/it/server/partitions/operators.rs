@@ -11,8 +11,8 @@ use serde_json::{Value, json};
 
 use super::account::{Account, QUEUE};
 use super::deployment::{launch, metric};
+use crate::fixtures::actions::check_condition_and_id;
 use crate::fixtures::dead_letters::sort_out;
-use crate::server::admin::confirmed_actions::check_condition_and_id;
 
 /// The paths that list something of all partitions.
 const LISTS: [&str; 11] = [
