@@ -122,6 +122,8 @@ export type AdminError = {
   cause: string;
   /** A stable, machine-readable error code. */
   code: string;
+  /** With the code `changed`: the present values of the fields that differ from the condition. */
+  current?: { [key: string]: unknown };
   /** The field of the request's body that is wrong, as a JSON pointer such as /queues/0/name. */
   field?: string | null;
   /** A suggested fix. */
@@ -136,23 +138,39 @@ export type AdminError = {
   retryable: boolean;
   /** If the caller's rights are too few: the least role that may do this. */
   role?: Role | null;
+  /** A stable name of the rule that the request broke, such as `filter_policy`. It is more specific than `code`. */
+  rule?: string | null;
+  /** The limits of the rule, and the offending value. */
+  values?: RuleValues | null;
 };
 
 /** `ended`: the job was cancelled, discarded or too old; `unknown`: the events of its end are not kept */
 export type AttemptOutcome = "running" | "succeeded" | "failed" | "snoozed" | "suspended" | "lost" | "ended" | "unknown";
 
 export type AuditLog = {
+  /** The time until which notes may be missing, if the log has dropped any */
+  dropped_until?: string | null;
+  /** The `after` of the next page, if there are older notes */
+  next?: number | null;
   notes: AuditNote[];
+  /** The number of notes on all pages */
+  total: number;
 };
 
 export type AuditNote = {
   /** The number of the account that the note is about */
   account?: string | null;
+  /** The code of the action. Notes of other releases can have other codes. */
   action: string;
   /** The caller that performed the action, and the caller's authentication method */
   actor: string;
   at: string;
+  /** Whether the call came through the data port, in which case the actor is an access key */
+  by_client: boolean;
+  /** The changed values and the outcome, in English */
   detail: string;
+  /** Whether the call was rejected, and so changed nothing */
+  rejected: boolean;
   target: string;
   /** The name of that account, if the account is managed */
   tenant?: string | null;
@@ -165,6 +183,21 @@ export type BackupReport = {
 
 /** `denied`: the queue's policy refuses the topic; `queue_type`: the queue is FIFO and the topic is not */
 export type BlockedBy = "denied" | "queue_type";
+
+/** A FIFO group whose first message has failed, or has been in flight for 15 minutes without a renewal */
+export type BlockedGroup = {
+  /** Seconds for which the next message has waited */
+  blocked_seconds: number;
+  /** Failed attempts and expired leases of the first message */
+  failures: number;
+  group: string;
+  /** The sequence number of the first message */
+  sequence: number;
+  /** The state of the first message: in_flight or visible; for a job also retrying, unsupported, sleeping or quarantined */
+  state: string;
+  /** Messages that wait behind the first message */
+  waiting: number;
+};
 
 /** The action to apply. `run` applies to queued and waiting jobs, `cancel` also to running jobs, and `replay` and `discard` to quarantined jobs */
 export type BulkJobAction = "run" | "replay" | "cancel" | "discard";
@@ -179,8 +212,10 @@ export type BulkReplay = {
   quarantined: number;
   rate: number | null;
   replayed: number;
-  /** Jobs that stay in quarantine: children that their parents no longer want, and jobs whose lifetime is over */
+  /** Jobs that stay in quarantine, because their parents no longer want them, their lifetime is over, or another job holds their unique key */
   skipped: number;
+  /** Once the replay has ended: `skipped` by reason, which is `not_wanted`, `expired`, `key_taken`, or `changed` for jobs that have left the quarantine since */
+  skipped_by_reason?: { [key: string]: number };
   started: string;
   status: "running" | "completed" | "cancelled" | "stopped";
   succeeded: number;
@@ -189,6 +224,8 @@ export type BulkReplay = {
 
 /** The details of an error. */
 export type CallError = {
+  /** The earliest time from which a replay can start, if the requested time is earlier */
+  archive_begins?: string | null;
   cause: string;
   code: string;
   hint: string;
@@ -243,6 +280,8 @@ export type ClaimedJob = {
   body?: string;
   /** Whether the worker should stop */
   cancel: boolean;
+  /** True if the job was cancelled, and its worker has yet to stop; only in lists, and when one job is shown */
+  cancel_requested?: boolean | null;
   /** True from the cancel of a job with `undos` or `cleanup` until the job ends */
   cancelling?: boolean | null;
   checkpoint: string | null;
@@ -281,6 +320,8 @@ export type ClaimedJob = {
   /** The server's feature level, by which a worker recognises a server that is too old for it */
   feature_level?: number;
   group: string | null;
+  /** True if a failure hook will run when the job fails for good; only in lists, and when one job is shown */
+  has_failure_hook?: boolean | null;
   id: string;
   /** Replaces the job's queue and id in idempotency keys; present if the submitting job set a key */
   key?: string | null;
@@ -326,6 +367,8 @@ export type ClaimedJob = {
   /** Present if the parent needs the job's output */
   returns?: boolean | null;
   run_at?: string | null;
+  /** The effect of running this one job now. The wait that would end is `waiting_for`; only in lists, and when one job is shown */
+  run_effect?: "makes_due" | "retries_step" | "checks_again" | "ends_sleep" | "times_out_signal" | "times_out_message" | "times_out_select" | "times_out_children" | null;
   running?: RunningAttempt | null;
   /** The name of the schedule that submitted it */
   schedule?: string | null;
@@ -347,6 +390,8 @@ export type ClaimedJob = {
   /** Number of messages in the job's inbox; for a job that has ended, those that it never read */
   unread?: number | null;
   wait?: CurrentWait | null;
+  /** Present while the job is waiting, and different for each of its waits; only in lists, and when one job is shown */
+  wait_id?: string | null;
   /** The names of the job's pending waits, and of the wait that woke it */
   wait_names?: string[];
   waiting_for?: WaitingFor | null;
@@ -447,7 +492,7 @@ export type CurrentWait = {
   name?: string | null;
   /** Number of further waits */
   others?: number | null;
-  reason: "retry" | "unsupported" | "snoozed" | "scheduled" | "room" | "children" | "signal" | "message" | "sleep" | "limit" | "paused" | "on_failure";
+  reason: "retry" | "unsupported" | "snoozed" | "scheduled" | "room" | "children" | "signal" | "message" | "sleep" | "limit" | "group_held" | "paused" | "on_failure";
   /** The time at which the job is due, or at which its wait times out */
   until?: string | null;
 };
@@ -493,6 +538,7 @@ export type DefinedQueue = {
   /** Limits as for PUT /limits/{queue}; without them an import leaves those of the queue as they are */
   limits?: QueueLimits | null;
   name: string;
+  /** Tags of a new queue. Of an existing queue, an import sets only `holdfast:max-wait-seconds`, the acceptable wait */
   tags?: { [key: string]: string };
 };
 
@@ -697,8 +743,10 @@ export type Finding = {
   backup?: string | null;
   /** Seconds since the last backup was reported; absent if no backup was reported */
   backup_age_seconds?: number | null;
-  /** Seconds for which the oldest due message has waited, while consumers do not catch up */
+  /** Seconds for which the oldest due message has waited, if that is too long */
   behind_seconds?: number | null;
+  /** Number of blocked groups in the queue; absent if they were not counted */
+  blocked_groups?: number | null;
   cause?: WebhookCause | null;
   /** The option that raises the limit of one account or address */
   client_option?: string | null;
@@ -706,8 +754,12 @@ export type Finding = {
   /** Number of messages, jobs, requests, keys or other items that the finding is about; for `throttled`, per second */
   count?: number | null;
   credential?: ExpiringCredential | null;
+  /** The dead-letter queue that cannot be used */
+  dead_letter_queue?: string | null;
   /** The code of the jobs' last error */
   error_code?: string | null;
+  /** True if the dead-letter queue exists, but its RedriveAllowPolicy excludes the queue */
+  excluded?: boolean | null;
   /** Number of failed deliveries of the blocking message */
   failures?: number | null;
   /** The file in which the node saved the dropped entries */
@@ -737,6 +789,8 @@ export type Finding = {
   /** The cause for which messages were or will be dropped or lost, as in docs/reference/loss-rules.md */
   loss?: string | null;
   max?: number | null;
+  /** The acceptable wait that is set on the queue, in seconds */
+  max_wait_seconds?: number | null;
   /** The problem in English, worded to follow the name of the subject. Absent in a response from version 0.4.0 */
   message?: string | null;
   /** The id of the replay, as in the list of operations */
@@ -751,7 +805,7 @@ export type Finding = {
   paused_since?: string | null;
   /** The address of the other node in a conflict */
   peer?: string | null;
-  /** Increase in visible messages per minute */
+  /** Increase in visible messages per minute; absent while their number falls */
   per_minute?: number | null;
   /** Number of requests that the resource rejected within the last minute */
   refusals?: number | null;
@@ -796,12 +850,12 @@ export type Finding = {
   visible?: number | null;
   /** Number of messages that wait for the webhook */
   waiting?: number | null;
-  /** The worker that runs the oldest running job */
+  /** The worker that runs the oldest running job of the queue, or of `group` */
   worker?: string | null;
 };
 
 /** The kind of problem that a finding reports; later versions add codes */
-export type FindingCode = "unread" | "undeleted" | "growing" | "stalled" | "paused" | "expiring" | "messages_dropped" | "group_blocked" | "new_dead_letters" | "dead_letters" | "messages_removed" | "missing_queue" | "subscription_blocked" | "restore_paused" | "replay_stopped" | "archive_trimmed" | "webhook_failing" | "public_url_missing" | "retrying" | "unsupported" | "crash_loop" | "quarantine" | "blocked_submissions" | "long_cancel" | "contents_lost" | "jobs_forgotten" | "runs_skipped" | "schedule_refused" | "disk_low" | "disk_full" | "slow_disk" | "contents_damaged" | "writes_lost" | "weak_durability" | "backup_overdue" | "memory_low" | "account_limit" | "throttled" | "overloaded" | "server_errors" | "queues_unwatched" | "incomplete" | "account_suspended" | "key_expiring" | "token_expiring" | "key_expired" | "token_expired" | "encryption_lapsed" | "keys_unencrypted" | "keys_rejected" | "seal_key" | "webhook_locked" | "sessions_refused" | "issuer_missing" | "issuer_failing" | "expired_signatures" | "certificate" | "no_leader" | "frequent_elections" | "node_down" | "node_behind" | "node_removed" | "no_vote" | "slow_link" | "last_good_copy" | "clone_refused" | "node_is_clone" | "two_clusters" | "links_insecure" | "redis_down" | "no_replica" | "entries_dropped" | "no_majority" | "no_witnesses" | "replicas_below_majority" | "second_copy" | "orphan_log" | "partition_unavailable" | "clock_skew" | "unknown";
+export type FindingCode = "wait_exceeded" | "unread" | "undeleted" | "growing" | "stalled" | "paused" | "expiring" | "messages_dropped" | "group_blocked" | "dead_letter_queue_unusable" | "new_dead_letters" | "dead_letters" | "messages_removed" | "missing_queue" | "subscription_blocked" | "restore_paused" | "replay_stopped" | "archive_trimmed" | "webhook_failing" | "public_url_missing" | "retrying" | "unsupported" | "crash_loop" | "quarantine" | "blocked_submissions" | "long_cancel" | "contents_lost" | "jobs_forgotten" | "runs_skipped" | "schedule_refused" | "disk_low" | "disk_full" | "slow_disk" | "contents_damaged" | "writes_lost" | "weak_durability" | "backup_overdue" | "memory_low" | "account_limit" | "throttled" | "overloaded" | "server_errors" | "queues_unwatched" | "incomplete" | "account_suspended" | "key_expiring" | "token_expiring" | "key_expired" | "token_expired" | "encryption_lapsed" | "keys_unencrypted" | "keys_rejected" | "seal_key" | "webhook_locked" | "sessions_refused" | "issuer_missing" | "issuer_failing" | "expired_signatures" | "certificate" | "no_leader" | "frequent_elections" | "node_down" | "node_behind" | "node_removed" | "no_vote" | "slow_link" | "last_good_copy" | "clone_refused" | "node_is_clone" | "two_clusters" | "links_insecure" | "redis_down" | "no_replica" | "entries_dropped" | "no_majority" | "no_witnesses" | "replicas_below_majority" | "second_copy" | "orphan_log" | "partition_unavailable" | "clock_skew" | "unknown";
 
 /** The severity of a finding. critical: requests are rejected, or messages are about to be lost; held: a state that an operator chose */
 export type FindingLevel = "critical" | "held" | "warning";
@@ -821,6 +875,8 @@ export type FindingList = {
   knows_queues: boolean;
   /** Unavailable partitions, whose data is missing from this response */
   missing_partitions?: number[];
+  /** With code: the value of `after` for the next page; absent on the last page */
+  next?: number | null;
   /** The responding node, under the name that findings use */
   node?: string | null;
   nodes: number;
@@ -882,12 +938,35 @@ export type GroupReplay = {
 export type Handled = {
   /** Number of messages in `sequences` that were moved or deleted */
   done: number;
+  /** The next step for the messages that were skipped because they are in flight */
+  hint?: string | null;
   /** With `until`: number of messages that stay because they have no queue to return to */
   left: number;
   /** With `until`: the operation that was started */
   operation?: Operation | null;
   /** The messages in `sequences` that were skipped */
   skipped: SkippedMessage[];
+};
+
+/** A group that may start no job now */
+export type HeldGroup = {
+  /** Null for the jobs without a group */
+  group: string | null;
+  /** `hold` if a worker has held the group back, and `rate` if the group is at its `rate_per_group` */
+  reason: "hold" | "rate";
+  /** The time at which the group may start a job */
+  until: string;
+  /** Number of the group's jobs and messages in the queue that are not running; null if the server does not count them, which can be the case for those without a group */
+  waiting: number | null;
+};
+
+export type HeldGroups = {
+  /** The groups by name */
+  groups: HeldGroup[];
+  /** The `after` of the next page; null on the last */
+  next: string | null;
+  /** Number of held groups on all pages */
+  total: number;
 };
 
 /** One list for each metric, oldest point first; the last point is the present. A point is null if this node has no data for it */
@@ -969,6 +1048,8 @@ export type Job = {
   } | null;
   /** Submissions that ran nothing, because this job holds their unique key in quarantine */
   blocked_submissions?: number | null;
+  /** True if the job was cancelled, and its worker has yet to stop; only in lists, and when one job is shown */
+  cancel_requested?: boolean | null;
   /** True from the cancel of a job with `undos` or `cleanup` until the job ends */
   cancelling?: boolean | null;
   /** Its children by state; not in lists */
@@ -1000,6 +1081,8 @@ export type Job = {
   /** The step in which the last error occurred, until the job ends; only in lists, and when one job is shown */
   failed_step?: string | null;
   group?: string | null;
+  /** True if a failure hook will run when the job fails for good; only in lists, and when one job is shown */
+  has_failure_hook?: boolean | null;
   id: string;
   /** Replaces the job's queue and id in idempotency keys; present if the submitting job set a key */
   key?: string | null;
@@ -1036,6 +1119,8 @@ export type Job = {
   /** Present if the parent needs the job's output */
   returns?: boolean | null;
   run_at: string | null;
+  /** The effect of running this one job now. The wait that would end is `waiting_for`; only in lists, and when one job is shown */
+  run_effect?: "makes_due" | "retries_step" | "checks_again" | "ends_sleep" | "times_out_signal" | "times_out_message" | "times_out_select" | "times_out_children" | null;
   running?: RunningAttempt | null;
   /** The name of the schedule that submitted it */
   schedule?: string | null;
@@ -1055,6 +1140,8 @@ export type Job = {
   /** Number of messages in the job's inbox; for a job that has ended, those that it never read */
   unread?: number | null;
   wait?: CurrentWait | null;
+  /** Present while the job is waiting, and different for each of its waits; only in lists, and when one job is shown */
+  wait_id?: string | null;
   waiting_for?: WaitingFor | null;
   /** All pending waits, earliest deadline first, also while the job runs; not in a claim, and only the first 3 in a list */
   waits?: WaitingFor[] | null;
@@ -1144,10 +1231,14 @@ export type JobCriteria = {
   queue?: string | null;
   /** Only jobs with this error code; `max_attempts` selects all jobs that have used up their attempts */
   reason?: string | null;
+  /** Only jobs that the schedule with this name has submitted */
+  schedule?: string | null;
   /** queued, running, waiting or quarantined */
   state?: string | null;
   /** Only jobs whose id contains this text, ignoring case */
   text?: string | null;
+  /** Only jobs that have unread messages in their inbox */
+  unread?: boolean;
   /** Only jobs with this wait reason: retry, unsupported, on_failure, snoozed, scheduled, room, children, signal, message, sleep, or suspended for any of the last five */
   wait?: string | null;
 };
@@ -1173,6 +1264,8 @@ export type JobDetail = {
     /** The longest wait, up to 7 days; by default 900, or the first if that is longer */
     max_seconds?: number | null;
   } | null;
+  /** True if the job was cancelled, and its worker has yet to stop; only in lists, and when one job is shown */
+  cancel_requested?: boolean | null;
   /** True from the cancel of a job with `undos` or `cleanup` until the job ends */
   cancelling?: boolean | null;
   /** Seconds since the job's last event */
@@ -1182,6 +1275,8 @@ export type JobDetail = {
   /** True if a 0.4.0 library has run the job with the option `cleanup`, so that a cancel needs a worker */
   cleanup?: boolean | null;
   created: string;
+  /** Number of times the job was replayed */
+  epoch?: number;
   /** The code of the job's last error, even if `reason` is `max_attempts` */
   error_code?: string | null;
   /** The first 8 and the last 56 stored events, plus the events that they imply; repeated submissions come last */
@@ -1193,6 +1288,8 @@ export type JobDetail = {
   /** The step in which the last error occurred, until the job ends; only in lists, and when one job is shown */
   failed_step?: string | null;
   group?: string | null;
+  /** True if a failure hook will run when the job fails for good; only in lists, and when one job is shown */
+  has_failure_hook?: boolean | null;
   /** The input is deleted when the job ends */
   has_input: boolean;
   id: string;
@@ -1205,6 +1302,10 @@ export type JobDetail = {
   /** Number of calls from workers that no longer held the job */
   late_calls: number;
   max_attempts: number;
+  /** Present while only the job's failure hook is left to run: the state that follows the hook */
+  next_state?: JobState | null;
+  /** The job's return value as JSON text; only with `output`, and if the job has one */
+  output?: string | null;
   output_bytes?: number | null;
   parent?: ParentJob | null;
   /** Number of the job's steps, children, signals and timers; not in lists */
@@ -1224,6 +1325,8 @@ export type JobDetail = {
   /** Null without `reveal` */
   revealed?: JobContents | null;
   run_at?: string | null;
+  /** The effect of running this one job now. The wait that would end is `waiting_for`; only in lists, and when one job is shown */
+  run_effect?: "makes_due" | "retries_step" | "checks_again" | "ends_sleep" | "times_out_signal" | "times_out_message" | "times_out_select" | "times_out_children" | null;
   running?: RunningAttempt | null;
   /** The schedule that submitted the job */
   schedule?: string | null;
@@ -1243,6 +1346,8 @@ export type JobDetail = {
   /** Number of messages in the job's inbox; for a job that has ended, those that it never read */
   unread?: number | null;
   wait?: CurrentWait | null;
+  /** Present while the job is waiting, and different for each of its waits; only in lists, and when one job is shown */
+  wait_id?: string | null;
   waiting_for?: WaitingFor | null;
   /** All pending waits, earliest deadline first, also while the job runs; not in a claim, and only the first 3 in a list */
   waits?: WaitingFor[] | null;
@@ -1268,11 +1373,15 @@ export type JobEvent = {
   left_out_before: number;
   /** The source that sent the job, or the worker that held it */
   name?: string | null;
+  /** The outcome of that wait */
+  outcome?: "received" | "elapsed" | "timed_out" | "ended" | "cancelled" | null;
   reason?: string | null;
   /** The delay of a `retry_scheduled`, `step_retry_scheduled`, `snoozed` or `wait_started` event */
   seconds?: number | null;
   /** The job's lane and state until the next event */
   then?: JobStretch | null;
+  /** The type of the workflow's wait that the event has ended */
+  wait?: "sleep" | "signal" | "children" | "room" | "retry" | "message" | "select" | null;
 };
 
 export type JobEventType = "job_created" | "outbox_published" | "enqueued" | "delivered" | "result_reserved" | "result_saved" | "succeeded" | "failed" | "retry_scheduled" | "snoozed" | "run_requested" | "wait_started" | "wait_ended" | "lease_expired" | "lease_regained" | "cancel_requested" | "cancelled" | "quarantined" | "replayed" | "discarded" | "duplicate_suppressed" | "continued" | "step_failed" | "step_retry_scheduled" | "path_changed" | "replaced" | "on_failure_due" | "on_failure_started" | "on_failure_ran" | "on_failure_failed";
@@ -1308,6 +1417,8 @@ export type JobLimits = {
 
 export type JobList = {
   counts: JobCounts;
+  /** Whether more queues have jobs than `queues` names */
+  has_more_queues?: boolean;
   jobs: JobRow[];
   /** Unavailable partitions, whose data is missing from this response */
   missing_partitions?: number[];
@@ -1372,6 +1483,8 @@ export type JobRow = {
   account: string;
   age_seconds: number;
   attempt: number;
+  /** True if the job was cancelled, and its worker has yet to stop; only in lists, and when one job is shown */
+  cancel_requested?: boolean | null;
   /** True from the cancel of a job with `undos` or `cleanup` until the job ends */
   cancelling?: boolean | null;
   /** Seconds since the job's last event */
@@ -1381,14 +1494,20 @@ export type JobRow = {
   /** True if a 0.4.0 library has run the job with the option `cleanup`, so that a cancel needs a worker */
   cleanup?: boolean | null;
   created: string;
+  /** Number of times the job was replayed */
+  epoch?: number;
   /** The code of the job's last error, even if `reason` is `max_attempts` */
   error_code?: string | null;
   /** The step in which the last error occurred, until the job ends; only in lists, and when one job is shown */
   failed_step?: string | null;
   group?: string | null;
+  /** True if a failure hook will run when the job fails for good; only in lists, and when one job is shown */
+  has_failure_hook?: boolean | null;
   id: string;
   kind?: string | null;
   max_attempts: number;
+  /** Present while only the job's failure hook is left to run: the state that follows the hook */
+  next_state?: JobState | null;
   parent?: ParentJob | null;
   /** Number of the job's steps, children, signals and timers; not in lists */
   parts?: number | null;
@@ -1400,6 +1519,8 @@ export type JobRow = {
   reason?: string | null;
   /** Only with `reveal` */
   revealed?: JobExcerpt | null;
+  /** The effect of running this one job now. The wait that would end is `waiting_for`; only in lists, and when one job is shown */
+  run_effect?: "makes_due" | "retries_step" | "checks_again" | "ends_sleep" | "times_out_signal" | "times_out_message" | "times_out_select" | "times_out_children" | null;
   running?: RunningAttempt | null;
   /** The steps whose undos have not run, because the job was discarded or was cancelled with `force`; not in lists */
   skipped_undos?: string[] | null;
@@ -1413,6 +1534,8 @@ export type JobRow = {
   /** Number of messages in the job's inbox; for a job that has ended, those that it never read */
   unread?: number | null;
   wait?: CurrentWait | null;
+  /** Present while the job is waiting, and different for each of its waits; only in lists, and when one job is shown */
+  wait_id?: string | null;
   waiting_for?: WaitingFor | null;
   /** All pending waits, earliest deadline first, also while the job runs; not in a claim, and only the first 3 in a list */
   waits?: WaitingFor[] | null;
@@ -1455,6 +1578,8 @@ export type JobWithTimeline = {
   blocked_submissions?: number | null;
   /** The payload, if it is any other text */
   body?: string;
+  /** True if the job was cancelled, and its worker has yet to stop; only in lists, and when one job is shown */
+  cancel_requested?: boolean | null;
   /** True from the cancel of a job with `undos` or `cleanup` until the job ends */
   cancelling?: boolean | null;
   /** Its children by state; not in lists */
@@ -1489,6 +1614,8 @@ export type JobWithTimeline = {
   /** The step in which the last error occurred, until the job ends; only in lists, and when one job is shown */
   failed_step?: string | null;
   group?: string | null;
+  /** True if a failure hook will run when the job fails for good; only in lists, and when one job is shown */
+  has_failure_hook?: boolean | null;
   id: string;
   /** Replaces the job's queue and id in idempotency keys; present if the submitting job set a key */
   key?: string | null;
@@ -1534,6 +1661,8 @@ export type JobWithTimeline = {
   /** Present if the parent needs the job's output */
   returns?: boolean | null;
   run_at: string | null;
+  /** The effect of running this one job now. The wait that would end is `waiting_for`; only in lists, and when one job is shown */
+  run_effect?: "makes_due" | "retries_step" | "checks_again" | "ends_sleep" | "times_out_signal" | "times_out_message" | "times_out_select" | "times_out_children" | null;
   running?: RunningAttempt | null;
   /** The name of the schedule that submitted it */
   schedule?: string | null;
@@ -1554,6 +1683,8 @@ export type JobWithTimeline = {
   /** Number of messages in the job's inbox; for a job that has ended, those that it never read */
   unread?: number | null;
   wait?: CurrentWait | null;
+  /** Present while the job is waiting, and different for each of its waits; only in lists, and when one job is shown */
+  wait_id?: string | null;
   waiting_for?: WaitingFor | null;
   /** All pending waits, earliest deadline first, also while the job runs; not in a claim, and only the first 3 in a list */
   waits?: WaitingFor[] | null;
@@ -1568,8 +1699,12 @@ export type JobsActionOutcome = {
   done: number;
   /** `after` of the next call, if more jobs match */
   next: string | null;
-  /** Jobs that matched, but had changed when their turn came */
+  /** The jobs among `done` that a cancel has not ended yet, because their worker has to stop or to run their undos */
+  requested: number;
+  /** Jobs that matched, and were left as they were */
   skipped: number;
+  /** `skipped` by reason, which is `changed`, `gone`, `ended`, `wrong_state` or `workflow_waits` */
+  skipped_by_reason: { [key: string]: number };
 };
 
 export type JoinQuestion = {
@@ -1620,6 +1755,8 @@ export type Key = {
   last_used?: string | null;
   /** Seconds since `last_used` */
   last_used_seconds?: number | null;
+  /** Seconds from `created` to `expires`, which is the default lifetime of the key's replacement */
+  lifetime_seconds?: number | null;
   /** Whether this node can decrypt the key's secret */
   readable: boolean;
   /** Permissions; if empty, everything is allowed */
@@ -1820,6 +1957,8 @@ export type MessageSelection = {
   destination?: string | null;
   /** With `text`, `attribute`, `cause` or `state`: the confirmed number of matches. The call fails if more messages match now, and never handles more than this number */
   expected?: number | null;
+  /** With `sequences`: also takes messages that are in flight, unless they carry a job. Their consumers may still be processing them */
+  in_flight?: boolean;
   /** `incarnation` of the list that showed the messages */
   incarnation: number;
   /** With `until`: rate limit in messages per second, 1 to 500 */
@@ -1871,6 +2010,13 @@ export type MoveRequest = {
 /** The state of a move. From `switched` on, the new partition serves the account and the move cannot be cancelled */
 export type MoveState = "copying" | "switched" | "cancelling" | "done" | "cancelled";
 
+/** The first names of a list, and the length of the whole list */
+export type NameList = {
+  /** At most 100, in alphabetical order */
+  names: string[];
+  total: number;
+};
+
 export type NamedAccount = {
   /** Account number, 12 digits */
   account: string;
@@ -1880,10 +2026,16 @@ export type NamedAccount = {
 
 /** One job of the account */
 export type NamedJob = {
+  /** Skips the job as `changed` unless it still has this `epoch` */
+  epoch?: number | null;
   /** The id of the job */
   id: string;
   /** The queue that the job was submitted to */
   queue: string;
+  /** Skips the job as `changed` unless it still has this state */
+  state?: JobState | null;
+  /** Skips the job as `changed` unless it is still in the wait with this `wait_id` */
+  wait_id?: string | null;
 };
 
 export type NewAccount = {
@@ -1937,6 +2089,20 @@ export type NewOperator = {
 export type NewPartitions = {
   /** Number of partitions to add */
   count?: number;
+};
+
+/** A queue to create */
+export type NewQueue = {
+  /** Attributes of CreateQueue */
+  attributes?: { [key: string]: string };
+  /** The name, URL or ARN of the dead-letter queue, which is created if it is missing */
+  dead_letter_queue?: string | null;
+  /** Creates a FIFO queue, and adds .fifo to the name if it is missing */
+  fifo?: boolean;
+  /** Receives after which a message moves to the dead-letter queue, 1 to 1000; required with dead_letter_queue */
+  max_receives?: number | null;
+  /** The queue's name, URL or ARN */
+  name: string;
 };
 
 export type NewRestore = {
@@ -2081,20 +2247,28 @@ export type Operation = {
   queue: string;
   /** Maximum number of messages or jobs per second */
   rate?: number | null;
+  /** Running jobs that were told to stop, but whose workers had yet to obey; not included in `done` */
+  requested?: number;
   /** Estimated seconds until completion at `rate`; null without a rate, or once the operation has ended */
   seconds_left?: number | null;
-  /** Messages or jobs that a bulk action skipped, because they had changed or no longer existed */
+  /** Messages or jobs that a bulk action skipped */
   skipped: number;
+  /** The skipped messages or jobs by reason, such as in_flight, gone or no_destination */
+  skipped_by_reason?: { [key: string]: number };
   /** ACCOUNT/QUEUE; ACCOUNT/TOPIC for the replay of a topic; ACCOUNT if the operation is not about one queue */
   source: string;
   started: string;
   state: OperationState;
+  /** The operator who cancelled the operation, as long as the audit log has the entry */
+  stopped_by?: string | null;
   /** The partition that an account moves to */
   to_partition?: number | null;
   /** The topic that is replayed */
   topic?: string | null;
   /** Messages or jobs selected at the start */
   total: number;
+  /** The reason that a running replay of a topic makes no progress */
+  waiting_for?: OperationWait | null;
 };
 
 export type OperationError = "no_destination" | "no_source" | "interrupted" | "refused" | "overtaken";
@@ -2105,6 +2279,8 @@ export type OperationKind = "redrive" | "delete" | "account_move" | "run_jobs" |
 export type OperationList = {
   /** Unavailable partitions, whose data is missing from this response */
   missing_partitions?: number[];
+  /** `after` for the next page; absent on the last page */
+  next?: number | null;
   /** At most 1,000 operations: the running operations first, then the newest finished operations */
   operations: Operation[];
   /** Total number of operations */
@@ -2112,6 +2288,9 @@ export type OperationList = {
 };
 
 export type OperationState = "running" | "completed" | "cancelled" | "failed";
+
+/** `consumer`: the subscriber must consume messages first; `capacity`: a quota, the memory or the disk is short */
+export type OperationWait = "consumer" | "capacity";
 
 /** An operator, without the token */
 export type Operator = {
@@ -2163,7 +2342,7 @@ export type Outlook = {
   /** With new_dead_letters: dead letters that arrived within 10 minutes. With retrying, unsupported, snoozing and quarantine: affected jobs. With crash_loop: expired leases */
   count?: number | null;
   level?: OutlookLevel | null;
-  /** With growing: growth of the backlog, in messages per minute */
+  /** With growing: growth of the backlog, in messages per minute; absent while the backlog falls */
   per_minute?: number | null;
   /** With draining: estimated seconds until the queue is empty. With behind: seconds for which due work has waited */
   seconds?: number | null;
@@ -2176,7 +2355,7 @@ export type Outlook = {
 export type OutlookLevel = "good" | "held" | "warning" | "critical";
 
 /** The health state of a queue; the first state that applies is reported. Later versions add states */
-export type OutlookState = "unknown" | "paused" | "new_dead_letters" | "dead_letters" | "quiet" | "unread" | "blocked" | "crash_loop" | "undeleted" | "stalled" | "growing" | "expiring" | "retrying" | "unsupported" | "snoozing" | "behind" | "quarantine" | "attention" | "draining" | "limited" | "idle" | "keeps_up";
+export type OutlookState = "unknown" | "locked" | "suspended" | "paused" | "new_dead_letters" | "dead_letters" | "quiet" | "unread" | "blocked" | "crash_loop" | "undeleted" | "stalled" | "growing" | "expiring" | "retrying" | "unsupported" | "snoozing" | "behind" | "quarantine" | "restore_paused" | "attention" | "draining" | "limited" | "idle" | "keeps_up";
 
 /** A run that was rejected, and that the server retries */
 export type OverdueRun = {
@@ -2271,6 +2450,12 @@ export type Parts = {
   parts: Part[];
 };
 
+/** A subscription of an HTTP endpoint that has not confirmed yet */
+export type PendingSubscription = {
+  /** The number of the subscription within its topic */
+  number: number;
+};
+
 export type PlacedAccount = {
   /** Account number, 12 digits */
   account: string;
@@ -2314,6 +2499,20 @@ export type ProposedMoves = {
   moves: ProposedMove[];
 };
 
+/** The protection of a queue */
+export type Protection = {
+  /** False if the queue was already in this state */
+  changed: boolean;
+  name: string;
+  protected: boolean;
+};
+
+/** The protection that a queue should have */
+export type ProtectionRequest = {
+  /** Whether purge and delete are denied. The other statements of the queue's policy are kept */
+  protected: boolean;
+};
+
 /** The parameters with which the provider has sent the browser back */
 export type ProviderAnswer = {
   code: string;
@@ -2346,6 +2545,8 @@ export type PublishRecord = {
   duplicate: boolean;
   /** The message ID that was returned to the publisher */
   message_id: string;
+  /** The part of `delivered` that was added to the queues of webhooks, to be sent later */
+  queued?: number;
   /** The results for the first 100 of those subscriptions */
   results: PublishResult[];
   /** Number of subscriptions that were receiving messages */
@@ -2358,6 +2559,8 @@ export type PublishResult = {
   causes?: DeliveryCause[];
   /** A number that identifies the subscription within its topic */
   number: number;
+  /** Whether the result `delivered` only means that the message was added to a webhook's queue */
+  queued?: boolean;
   /** The reason that the message is not delivered, in English */
   reason?: string | null;
   /** The delivery result */
@@ -2390,6 +2593,8 @@ export type QuarantineGroup = {
   count: number;
   /** The code of the jobs' last error */
   error_code?: string | null;
+  /** Whether a replay of other groups is running in the queue, which can have only one at a time */
+  is_behind_replay?: boolean;
   kind?: string | null;
   payload_version: number;
   queue: string;
@@ -2397,7 +2602,7 @@ export type QuarantineGroup = {
   reason?: string | null;
   /** The request that replays this group; null if the jobs have no kind and the request would also match other groups */
   replay?: GroupReplay | null;
-  /** The progress of the queue's bulk replay, while a replay is running */
+  /** The progress of the queue's bulk replay, while a replay that takes jobs of this group is running */
   replaying?: ReplayProgress | null;
   /** Time at which the first job of the group was quarantined */
   since: string;
@@ -2413,6 +2618,8 @@ export type QuarantineGroups = {
   groups: QuarantineGroup[];
   /** Unavailable partitions, whose data is missing from this response */
   missing_partitions?: number[];
+  /** `after` for the next page; null on the last page, and after the largest 10,000 groups */
+  next?: string | null;
   sample_age_seconds: number;
   /** Total number of groups; at most 1,000 groups of each queue are counted */
   total_groups: number;
@@ -2429,7 +2636,7 @@ export type Queue = {
   account: string;
   bytes: number;
   dead_letter_queue?: string | null;
-  /** Messages in the queue's dead-letter queue; null if there is no dead-letter queue */
+  /** The queue's own messages in its dead-letter queue, without those of other queues; null if there is no dead-letter queue */
   dead_letters?: number | null;
   delayed: number;
   deleted_per_second?: number | null;
@@ -2451,6 +2658,8 @@ export type Queue = {
   last_received_seconds?: number | null;
   /** Long polls that are waiting on the queue; null on a node that is not the leader */
   listeners?: number | null;
+  /** The acceptable wait of a due message, from the tag `holdfast:max-wait-seconds`; absent if none is set */
+  max_wait_seconds?: number | null;
   name: string;
   oldest_age_seconds?: number | null;
   /** Seconds for which the oldest due message has waited; null if no message is due. Delayed and in-flight messages are not due, nor are waiting and quarantined jobs */
@@ -2460,6 +2669,8 @@ export type Queue = {
   partition?: number | null;
   /** The caller that paused the queue; null if the queue is not paused, or the audit log does not go back that far */
   paused_by?: string | null;
+  /** Whether the queue is protected from purge and delete */
+  protected: boolean;
   received_per_second?: number | null;
   received_total: number;
   retention_seconds: number;
@@ -2475,8 +2686,20 @@ export type Queue = {
   visible: number;
   /** Absent if the queue has no jobs */
   waiting_jobs?: WaitingJobs | null;
+  /** The state of the webhook's subscription, if the queue belongs to a webhook */
+  webhook_state?: SubscriptionState | null;
   /** Live messages that wait behind a replay into this FIFO queue, and are in no other count; absent if there are none */
   withheld?: number | null;
+};
+
+/** Changes to a queue; an omitted setting keeps its value */
+export type QueueChange = {
+  /** Attributes of SetQueueAttributes */
+  attributes?: { [key: string]: string };
+  /** The name, URL or ARN of the dead-letter queue, which is created if it is missing; an empty text removes the redrive policy */
+  dead_letter_queue?: string | null;
+  /** Receives after which a message moves to the dead-letter queue, 1 to 1000 */
+  max_receives?: number | null;
 };
 
 /** The number of queues that each value of `show` would list */
@@ -2487,21 +2710,45 @@ export type QueueCounts = {
   with_messages: number;
 };
 
+/** The consequences of deleting a queue, apart from the loss of its messages */
+export type QueueDeletion = {
+  /** The queues that would lose their dead-letter queue, and retry failing messages until those expire */
+  dead_letter_sources: NameList;
+  /** The schedules that would be deleted */
+  schedules: NameList;
+  /** The first 100 subscriptions that could no longer deliver to the queue */
+  subscriptions: QueueSubscription[];
+  /** Number of such subscriptions */
+  subscriptions_total: number;
+  /** The queued, running, waiting and quarantined jobs that would be lost */
+  unfinished_jobs: number;
+};
+
 export type QueueDetails = {
   account: string;
   arn: string;
   /** The attributes that GetQueueAttributes returns */
   attributes: { [key: string]: string };
+  /** Up to 100 FIFO groups that are blocked by their first message, oldest first */
+  blocked_groups: BlockedGroup[];
+  /** `groups_after` for the next page of blocked groups; null on the last page */
+  blocked_groups_next?: number | null;
+  /** Number of blocked groups */
+  blocked_groups_total: number;
   bytes: number;
   created: string;
   dead_letter_queue?: string | null;
   /** The first 100 queues that use this queue as their dead-letter queue */
   dead_letter_sources: DeadLetterSource[];
-  /** Messages in the queue's dead-letter queue; null if there is no dead-letter queue */
+  /** Number of queues that use this queue as their dead-letter queue */
+  dead_letter_sources_total: number;
+  /** The queue's own messages in its dead-letter queue, without those of other queues; null if there is no dead-letter queue */
   dead_letters?: number | null;
   delayed: number;
   deleted_per_second?: number | null;
   deleted_total: number;
+  /** The consequences of deleting the queue; only included if `deletion` was requested */
+  deletion?: QueueDeletion | null;
   /** Leases that ended without a report or a delete, since this node started */
   expired_leases_total: number;
   /** Attempts of jobs that failed or timed out, since this node started */
@@ -2513,6 +2760,8 @@ export type QueueDetails = {
   /** The history of visible messages; only included if `history` was requested */
   history?: QueueLine | null;
   in_flight: number;
+  /** An id that changes if the queue is deleted and created again, as in the list of messages; never cached */
+  incarnation: number;
   /** Whether another queue or a subscription uses this queue as its dead-letter queue */
   is_dead_letter_queue: boolean;
   /** Background jobs by state; absent if the queue has none */
@@ -2524,6 +2773,10 @@ export type QueueDetails = {
   limits: JobLimits;
   /** Long polls that are waiting on the queue; null on a node that is not the leader */
   listeners?: number | null;
+  /** The acceptable wait of a due message, from the tag `holdfast:max-wait-seconds`; absent if none is set */
+  max_wait_seconds?: number | null;
+  /** Number of messages that a purge would delete, in any state; never cached */
+  messages: number;
   name: string;
   oldest_age_seconds?: number | null;
   /** Seconds for which the oldest due message has waited; null if no message is due. Delayed and in-flight messages are not due, nor are waiting and quarantined jobs */
@@ -2533,6 +2786,8 @@ export type QueueDetails = {
   partition?: number | null;
   /** The caller that paused the queue; null if the queue is not paused, or the audit log does not go back that far */
   paused_by?: string | null;
+  /** Whether the queue is protected from purge and delete */
+  protected: boolean;
   received_per_second?: number | null;
   received_total: number;
   retention_seconds: number;
@@ -2551,12 +2806,16 @@ export type QueueDetails = {
   tenant?: string | null;
   /** The first 100 topics that deliver to this queue */
   topics: QueueTopic[];
+  /** Number of entries that `topics` would have without its limit */
+  topics_total: number;
   type: QueueType;
   /** The queue URL, for SDKs */
   url: string;
   visible: number;
   /** Absent if the queue has no jobs */
   waiting_jobs?: WaitingJobs | null;
+  /** The state of the webhook's subscription, if the queue belongs to a webhook */
+  webhook_state?: SubscriptionState | null;
   /** Live messages that wait behind a replay into this FIFO queue, and are in no other count; absent if there are none */
   withheld?: number | null;
   /** The first 100 workers that hold jobs of this queue; the worker with the longest running job comes first */
@@ -2607,6 +2866,13 @@ export type QueueMatches = {
   count: number;
   /** The name of the queue */
   queue: string;
+};
+
+/** A queue that a request created or found */
+export type QueueOutcome = {
+  /** False if the queue already existed */
+  created: boolean;
+  name: string;
 };
 
 /** Whether a queue delivers its messages. */
@@ -2661,12 +2927,22 @@ export type QueueShow = "all" | "with_messages" | "dead_letters" | "paused";
 /** The delivery state of a queue. A paused queue accepts messages, but does not deliver them */
 export type QueueState = "ok" | "paused";
 
+/** A subscription that delivers to a queue */
+export type QueueSubscription = {
+  role: SubscriptionRole;
+  topic: string;
+};
+
 /** Queues that can subscribe to a topic */
 export type QueueSuggestions = {
   /** Whether a queue of the account has exactly this name */
   exists: boolean;
   /** Up to 20 similar names, closest first */
   names: string[];
+  /** The name of the queue that `like` stands for; null if `like` is a URL that is not a queue's, and so a webhook */
+  queue?: string | null;
+  /** Number of similar names, including those beyond `names`; a longer `like` narrows them down */
+  total?: number;
 };
 
 /** Sums over all queues of the selected accounts, regardless of the other filters */
@@ -2760,6 +3036,18 @@ export type ReleasedMessage = {
   sequence: number;
 };
 
+/** The consequences of deleting a topic or a subscription. Subscribed queues keep their messages */
+export type Removal = {
+  /** Number of messages in the topic's archive, which must be deleted before the topic; null without an archive, and for a subscription */
+  archived_messages?: number | null;
+  /** Number of messages that wait for webhooks, and would be dropped */
+  dropped_messages: number;
+  /** Number of running replays that would end */
+  ended_replays: number;
+  /** Seconds for which the account's dropped messages would keep them; null if they would be lost, or there are none */
+  kept_seconds?: number | null;
+};
+
 /** A removed operator, with the credentials that were created through the operator and still work */
 export type RemovedOperator = {
   /** Account numbers; null for the roles admin and backup, which cover all */
@@ -2789,6 +3077,8 @@ export type RemovedOperator = {
 
 export type ReplayProgress = {
   replayed: number;
+  /** The start of the replay, as its own document shows it */
+  started?: string;
   to_replay: number;
 };
 
@@ -2810,6 +3100,8 @@ export type ReplayedJob = {
   } | null;
   /** Submissions that ran nothing, because this job holds their unique key in quarantine */
   blocked_submissions?: number | null;
+  /** True if the job was cancelled, and its worker has yet to stop; only in lists, and when one job is shown */
+  cancel_requested?: boolean | null;
   /** True from the cancel of a job with `undos` or `cleanup` until the job ends */
   cancelling?: boolean | null;
   /** Its children by state; not in lists */
@@ -2849,6 +3141,8 @@ export type ReplayedJob = {
   /** The step in which the last error occurred, until the job ends; only in lists, and when one job is shown */
   failed_step?: string | null;
   group?: string | null;
+  /** True if a failure hook will run when the job fails for good; only in lists, and when one job is shown */
+  has_failure_hook?: boolean | null;
   id: string;
   /** Replaces the job's queue and id in idempotency keys; present if the submitting job set a key */
   key?: string | null;
@@ -2885,6 +3179,8 @@ export type ReplayedJob = {
   /** Present if the parent needs the job's output */
   returns?: boolean | null;
   run_at: string | null;
+  /** The effect of running this one job now. The wait that would end is `waiting_for`; only in lists, and when one job is shown */
+  run_effect?: "makes_due" | "retries_step" | "checks_again" | "ends_sleep" | "times_out_signal" | "times_out_message" | "times_out_select" | "times_out_children" | null;
   running?: RunningAttempt | null;
   /** The name of the schedule that submitted it */
   schedule?: string | null;
@@ -2904,6 +3200,8 @@ export type ReplayedJob = {
   /** Number of messages in the job's inbox; for a job that has ended, those that it never read */
   unread?: number | null;
   wait?: CurrentWait | null;
+  /** Present while the job is waiting, and different for each of its waits; only in lists, and when one job is shown */
+  wait_id?: string | null;
   waiting_for?: WaitingFor | null;
   /** All pending waits, earliest deadline first, also while the job runs; not in a claim, and only the first 3 in a list */
   waits?: WaitingFor[] | null;
@@ -3044,10 +3342,22 @@ export type RoleRequest = {
 };
 
 export type Rotation = {
-  /** Lifetime of the new key; by default, the new key inherits the old key's original expiry */
+  /** Lifetime of the new key; by default, the `lifetime_seconds` of the old key */
   expires_in_seconds?: number | null;
   /** Grace period during which the old key stays valid */
   grace_seconds?: number;
+};
+
+/** The values that the sentence of a broken rule needs. */
+export type RuleValues = {
+  /** The fault within the value, in English, such as the wrong part of a filter policy. */
+  detail?: string | null;
+  /** The greatest value or length that the rule allows. */
+  max?: number | null;
+  /** The least value that the rule allows. */
+  min?: number | null;
+  /** The offending value. */
+  value?: string | null;
 };
 
 /** The attempt that is running now; only in lists, and when one job is shown */
@@ -3313,6 +3623,10 @@ export type ServerInfo = {
   status: NodeStatus;
   uptime_seconds: number;
   version: string;
+  /** The writes that are accepted now, as far as the responding node can tell */
+  writes?: Writes;
+  /** The reason that `writes` is not `all` */
+  writes_cause?: WritesCause | null;
 };
 
 export type ServerMode = "single" | "cluster" | "redis";
@@ -3382,6 +3696,16 @@ export type Setting = {
   value: string;
 };
 
+/** The result of creating or changing a queue */
+export type SetupOutcome = {
+  account: string;
+  /** False if the queue already existed */
+  created: boolean;
+  /** Null if the request set no dead-letter queue */
+  dead_letter_queue?: QueueOutcome | null;
+  name: string;
+};
+
 export type SignIn = {
   /** admin.token or a personal token */
   token?: string;
@@ -3426,7 +3750,7 @@ export type Source = {
   sent_directly: boolean;
   /** Name of the queue; null for messages that came from a topic or were sent directly */
   source?: string | null;
-  /** If `source` is null: the messages that never reached a subscriber, counted by subscriber. At most 100, largest first */
+  /** If `source` is null: the messages that never reached a subscriber, counted by subscriber, largest first */
   subscribers: SubscriberBacklog[];
   /** For dead letters of subscriptions: the topics found in a sample of the messages */
   topics: string[];
@@ -3438,6 +3762,8 @@ export type SourceList = {
   /** Distinguishes this queue from earlier and later queues of the same name; required for moves and deletes */
   incarnation: number;
   messages: number;
+  /** `after` for the next page of sources; absent on the last page */
+  next?: number | null;
   /** The operation that is running on the queue */
   operation?: Operation | null;
   /** Number of messages that can be moved back to their source queue or subscriber */
@@ -3515,6 +3841,8 @@ export type Subscription = {
   raw: boolean;
   /** Number of webhook messages that will be retried after a failed request */
   refused?: number | null;
+  /** The consequences of unsubscribing */
+  removal?: Removal;
   state: SubscriptionState;
   /** The name of the subscription's queue or consumer group, or else the endpoint */
   target: string;
@@ -3528,6 +3856,8 @@ export type Subscription = {
 export type SubscriptionList = {
   /** Missing if the topic has no archive */
   archive?: TopicArchive | null;
+  /** The consequences of deleting the topic */
+  removal?: Removal;
   subscriptions: Subscription[];
   /** Null without a leader */
   totals?: PublishTotals | null;
@@ -3550,10 +3880,15 @@ export type SubscriptionReplay = {
   total: number;
   /** Whether the replay waits for its consumer, or for capacity */
   waiting: boolean;
+  /** The reason for `waiting` */
+  waiting_for?: OperationWait | null;
 };
 
-/** `blocked` has a queue that rejects every message; `failing` is a webhook whose last request failed; `pending` is not confirmed yet; `unsupported` has a protocol that gets no messages; `seal_key_missing` is a webhook whose secret cannot be decrypted */
-export type SubscriptionState = "ok" | "blocked" | "failing" | "pending" | "queue_missing" | "seal_key_missing" | "unsupported";
+/** The purpose that a queue has for a subscription */
+export type SubscriptionRole = "subscriber" | "group" | "webhook" | "dead_letters";
+
+/** `blocked` has a queue that rejects every message; `failing` is a webhook whose last request failed; `pending` is not confirmed yet; `unsupported` has a protocol that gets no messages; `seal_key_missing` is a webhook whose secret cannot be decrypted; `paused` has a paused queue; `replay_paused` gets no new messages after the end of a replay; `suspended` belongs to a suspended account */
+export type SubscriptionState = "ok" | "unsupported" | "paused" | "pending" | "replay_paused" | "failing" | "suspended" | "seal_key_missing" | "blocked" | "queue_missing";
 
 /** A suggested replacement for an expiring operator, with the same permissions */
 export type SuccessorOperator = {
@@ -3583,9 +3918,11 @@ export type TimelineEvent = {
   epoch?: number;
   event: "job_created" | "outbox_published" | "enqueued" | "delivered" | "result_reserved" | "result_saved" | "succeeded" | "failed" | "retry_scheduled" | "snoozed" | "lease_expired" | "lease_regained" | "cancel_requested" | "cancelled" | "quarantined" | "replayed" | "discarded" | "ack_sent" | "duplicate_suppressed" | "late_call_rejected" | "run_requested" | "wait_started" | "wait_ended" | "continued" | "path_changed" | "replaced" | "on_failure_due" | "on_failure_ran" | "on_failure_failed";
   number?: number;
+  outcome?: "received" | "elapsed" | "timed_out" | "ended" | "cancelled";
   seconds?: number;
   skipped?: string;
   source?: string;
+  wait?: "sleep" | "signal" | "children" | "room" | "retry" | "message" | "select";
   worker?: string;
 };
 
@@ -3602,19 +3939,29 @@ export type Topic = {
   dropped_total: number;
   /** Subscribed queues that do not exist; at most 10 are named */
   missing_queues: string[];
+  /** Number of subscribed queues that do not exist; the topic's list of subscriptions has them all */
+  missing_queues_total?: number;
   name: string;
   /** Publish rate over the last 10 s, through all nodes; a message that no subscription receives is only counted on the node that accepted it */
   published_per_second: number;
   /** Messages published through this node since it started */
   published_total: number;
-  /** Only with `subscribers` */
+  /** The consequences of deleting the topic */
+  removal?: Removal;
+  /** The most severe state among the subscriptions; `ok` without subscriptions */
+  state?: SubscriptionState;
+  /** Only with `subscribers`. If `subscriptions` is greater, the topic's list of subscriptions has the rest */
   subscribers?: Subscription[] | null;
   subscriptions: number;
+  /** Number of subscriptions in `state` */
+  subscriptions_in_state?: number;
   /** The name of the account, if it is managed */
   tenant?: string | null;
   /** Only with `subscribers`; missing without a leader */
   totals?: PublishTotals | null;
   type: QueueType;
+  /** Number of messages that wait for the topic's webhooks */
+  waiting?: number;
 };
 
 /** The messages that a topic keeps for replays */
@@ -3723,6 +4070,53 @@ export type WithheldRange = {
   until: number;
 };
 
+/** A step, a wait, a child or a gather of a workflow */
+export type WorkflowRow = {
+  /** The start of the row; if that is unknown, the first time at which the row is known to have existed */
+  at: string;
+  /** Number of failed attempts of a step that has no outcome yet */
+  attempts?: number | null;
+  /** With `kept_by_replay`: whether a replay accepts the row's name as `from_step` */
+  can_rerun?: boolean | null;
+  /** The children of a gather, by state */
+  children?: ChildCounts | null;
+  /** Null if the row has not ended */
+  ended: string | null;
+  /** The code of the last error */
+  error_code?: string | null;
+  /** True if the start is not stored, and was inferred from the events before the row */
+  estimated: boolean;
+  /** The child's step in which the error occurred */
+  failed_step?: string | null;
+  /** The id of a child; present whenever `queue` is */
+  id?: string | null;
+  /** True for a recorded failure of a quarantined job that a replay keeps, so that the handler sees the failure again */
+  kept_by_replay?: boolean | null;
+  /** The duration, or the duration so far; null if it is unknown or below a millisecond */
+  millis: number | null;
+  /** Null for a wait that a cancel of the job has ended, because its name is not kept */
+  name: string | null;
+  /** The length of the row's output, if it has one */
+  output_bytes?: number | null;
+  /** With `output_bytes`: the type under which the list of parts has the output */
+  part_type?: string | null;
+  /** The queue of a child, unless the child is lost */
+  queue?: string | null;
+  /** The channel or the signal that has ended a select */
+  source?: string | null;
+  /** A child has the state of its job, or `lost`. A row of the type `wait` is `ended` */
+  state: "queued" | "running" | "waiting" | "retrying" | "unfinished" | "succeeded" | "received" | "elapsed" | "ended" | "timed_out" | "failed" | "quarantined" | "cancelled" | "discarded" | "lost";
+  /** `children` is a gather or another wait for children. If the timeline no longer shows the type, `wait` stands for any wait whose time is over, and `call` for a step or a wait that was cancelled */
+  type: "step" | "undo" | "rollback" | "child" | "children" | "sleep" | "signal" | "message" | "select" | "room" | "wait" | "call";
+  /** The time at which a pending wait times out, or at which the retry of a step is due */
+  until?: string | null;
+};
+
+export type WorkflowRows = {
+  /** All rows, ordered by `at` */
+  rows: WorkflowRow[];
+};
+
 /** A role, which workloads assume with a token from the role's issuer */
 export type WorkloadRole = {
   /** Account number, 12 digits */
@@ -3742,3 +4136,9 @@ export type WorkloadRole = {
   /** Patterns, of which a token's subject must match one; `*` and `?` are wildcards */
   subjects: string[];
 };
+
+/** The writes that a deployment accepts */
+export type Writes = "all" | "some_accounts" | "no_sends" | "nothing";
+
+/** The reason that writes are rejected */
+export type WritesCause = "no_leader" | "no_redis" | "storage_full" | "stalled" | "starting" | "stopped" | "partition_unavailable";

@@ -18,7 +18,7 @@ use crate::jobs::name::HasName;
 use crate::jobs::summary::{self, error_code};
 use crate::jobs::waits;
 
-/// Formats the details of a job. `tenant` is the `--tenant` option for suggested commands, from [`tenant_option`].
+/// Formats the details of a job. `tenant` is the `--tenant` option for suggested commands, from `tenant_option`.
 pub(in crate::jobs) fn job(job: &Answer<JobWithTimeline>, tenant: &str) -> String {
     let error = job.error.as_ref();
     let result = job.result.as_ref();
