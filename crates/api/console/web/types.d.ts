@@ -30,9 +30,9 @@ declare global {
   /** The present values of the fields that differ from the expected ones. */
   type Current = Record<string, unknown>;
   type WriteMethod = "POST" | "PUT" | "PATCH" | "DELETE";
-  /** A path that starts with a slash is below /api/v1. A string body is sent unchanged. */
-  type Write = (method: WriteMethod, to: string, body?: object | string) => Promise<never>;
-  type Post = (to: string, body?: object | string) => Promise<never>;
+  /** A path that starts with a slash is below /api/v1. A string body is sent unchanged. `alsoExpected` adds to the dialog's condition. */
+  type Write = (method: WriteMethod, to: string, body?: object | string, alsoExpected?: Expected) => Promise<never>;
+  type Post = (to: string, body?: object | string, alsoExpected?: Expected) => Promise<never>;
   type Send = (method: WriteMethod, to: string, body?: object | string, action?: { id?: string; expect?: Expected }) => Promise<never>;
   type Get = <T>(to: string, query?: Query) => Promise<T>;
   type Tag = (parts: TemplateStringsArray, ...values: string[]) => string;
@@ -76,6 +76,20 @@ declare global {
 
   /** The facts about a queue that its messages need. Dropped messages have no `Api.QueueDetails`. */
   type MessageQueue = Pick<Api.QueueDetails, "account" | "name" | "is_dead_letter_queue" | "visible" | "in_flight" | "delayed"> & Partial<Pick<Api.QueueDetails, "jobs">>;
+
+  /** The messages of a move or a delete, which are fixed before its dialog opens. */
+  interface ChosenMessages {
+    n: number;
+    selection: Api.MessageSelection;
+    /** The names of the queues that the messages go back to, if each of the `n` messages has a source. */
+    sources?: string;
+    /** The suggested destination of a move. */
+    destination?: string;
+    /** The number of further selected messages, which have no queue to return to. */
+    staying?: number;
+    /** How many of the messages are in flight. With `all`, taking them from their consumers is the default. */
+    inFlight?: "some" | "all";
+  }
 
   interface MessageData {
     list: Api.MessageList;
@@ -131,6 +145,8 @@ declare global {
 
   type Format = (n?: number | null) => string;
   type Action = (label: string, run: () => void, kind?: string, role?: Api.Role) => View;
+  /** An item with an `obstacle` is disabled, and shows that sentence. */
+  type MenuItem = [label: string, run: () => void, obstacle?: string];
   type Choice = [value: string, label: string, count?: number];
   type Tabs = (label: string, key: string, choices: Choice[], chosen?: string) => View;
 

@@ -2,6 +2,7 @@
 import { html, nothing } from "../lit/lit-html.js";
 import { may, page, send, set } from "../page.js";
 import { forThisServer } from "./first-steps.js";
+import { describeChange } from "./forms/conditions.js";
 import { actionFailure, count, say, w } from "./words.js";
 
 /** @type {(label: string, run: () => void, kind?: string) => View} */
@@ -19,13 +20,15 @@ const SETTLE_MILLIS = 700;
 /** The API paths of the toggles that ignore presses. @type {Set<string>} */
 const settling = new Set();
 
-/** @type {(at: string, verb: string) => Promise<void>} */
-async function flip(at, verb) {
+/** @type {(at: string, verb: string, expect?: Expected) => Promise<void>} */
+async function flip(at, verb, expect) {
   if (settling.has(at)) return;
   settling.add(at);
   page.draw();
 
-  await send("POST", `${at}/${verb}`, {}).catch((failure) => notify(actionFailure(failure)));
+  await send("POST", `${at}/${verb}`, {}, { expect }).catch((failure) => {
+    notify(failure.code == "changed" ? `${w.changes.notSwitched} ${describeChange(failure.current ?? {})}` : actionFailure(failure));
+  });
   page.refresh(true);
   setTimeout(() => {
     settling.delete(at);
@@ -33,21 +36,35 @@ async function flip(at, verb) {
   }, SETTLE_MILLIS);
 }
 
-/** Renders a button that pauses or resumes the resource at this API path. @type {(at: string, isPaused: boolean, kind?: string) => View} */
-export const toggle = (at, isPaused, kind = "button") => may("operator")
+/**
+ * Renders a button that pauses or resumes the resource at this API path, if the resource is still as expected.
+ * @type {(at: string, isPaused: boolean, kind?: string, expect?: Expected) => View}
+ */
+export const toggle = (at, isPaused, kind = "button", expect) => may("operator")
   ? html`<button class=${kind} ?disabled=${page.isOld} aria-disabled=${settling.has(at) || nothing}
-    @click=${once(() => flip(at, isPaused ? "resume" : "pause"))}>${isPaused ? w.resume : w.pause}</button>`
+    @click=${once(() => flip(at, isPaused ? "resume" : "pause", expect))}>${isPaused ? w.resume : w.pause}</button>`
   : "";
 
-/** @type {(id: string, label: View, items: [string, () => void][], kind?: string) => View} */
+/** @type {(id: string, label: View, items: MenuItem[], kind?: string) => View} */
 export const menu = (id, label, items, kind = "button") => {
   const place = (/** @type {On<HTMLElement>} */ { currentTarget }) => {
     const { bottom, right } = currentTarget.getBoundingClientRect();
     Object.assign(/** @type {HTMLElement} */ (currentTarget.nextElementSibling).style, { top: `${bottom + 4}px`, right: `${innerWidth - right}px` });
   };
+
+  /** @type {(item: MenuItem, index: number) => View} */
+  function item([name, run, obstacle], index) {
+    function choose() {
+      if (obstacle) return;
+      document.getElementById(id)?.hidePopover();
+      run();
+    }
+    return html`<button role="menuitem" ?autofocus=${!index} aria-disabled=${Boolean(obstacle) || nothing} @click=${choose}>${name}${
+      obstacle && html`<small>${obstacle}</small>`}</button>`;
+  }
+
   return html`<button class=${kind} aria-haspopup="menu" popovertarget=${id} ?disabled=${page.isOld} @click=${place}>${label}</button>
-    <div id=${id} role="menu" popover>${items.map(([name, run], i) =>
-      html`<button role="menuitem" ?autofocus=${!i} @click=${() => (document.getElementById(id)?.hidePopover(), run())}>${name}</button>`)}</div>`;
+    <div id=${id} role="menu" popover>${items.map(item)}</div>`;
 };
 
 /** Applies a filter or sort order, and returns to the first page. @type {(query: Query) => void} */
@@ -77,7 +94,7 @@ const filter = ({ currentTarget: input }) => {
 };
 
 /** @type {(label: string, hint?: string) => View} */
-export const search = (label, hint = label) => html`<input class="end" type="search" aria-label=${label} placeholder=${hint} maxlength="128" spellcheck="false"
+export const search = (label, hint = label) => html`<input class="end" type="search" aria-label=${label} placeholder=${hint} maxlength="256" spellcheck="false"
   .value=${page.query.text ?? ""} @input=${filter}>`;
 
 /** Renders the line below a list. `next` is the query of the next page, if there is one. @type {(summary: string, next: Query | false) => View} */

@@ -133,7 +133,7 @@ class ActionDialog {
     const write = this.#attempts(this.#expected);
     this.#result = await this.#options.run(valuesOf(this.#dialog), {
       write,
-      post: (to, body = {}) => write("POST", to, body),
+      post: (to, body = {}, alsoExpected) => write("POST", to, body, alsoExpected),
       prepare: (to, body = {}) => send("POST", to, body),
       report: (line) => {
         this.#progress = line;

@@ -1,17 +1,33 @@
 // One search for queues, topics, schedules, jobs and messages.
 import { html } from "../lit/lit-html.js";
-import { link, read, withQuery } from "../page.js";
+import { link, page, read, withQuery } from "../page.js";
 import { open } from "./dialog.js";
-import { reason, w } from "./words.js";
+import { reason, say, w } from "./words.js";
 
 /** @type {(found: Api.Found) => string} */
 const target = ({ type, account, tenant, name, queue, sequence }) => ({
   queue: link("queues", [tenant ?? account, name]),
-  topic: link("topics", [], { text: name }),
+  topic: link("topics", [tenant ?? account, name]),
   schedule: link("schedules", [tenant ?? account, `${queue}`, name]),
   job: link("jobs", [tenant ?? account, `${queue}`, name]),
   message: link("queues", [tenant ?? account, `${queue}`], { state: "any", after: Number(sequence) - 1, open: sequence }),
 })[type];
+
+/** Number of results after which a search does not continue. */
+const RESULTS_MAX = 20;
+
+/** Names the type and the place of a result. Several accounts may use the same name. @param {Api.Found} found */
+function placeOf({ type, queue, tenant, account }) {
+  const owner = tenant ?? (Number(page.session?.tenants.length) > 1 && account);
+  return [w.kinds[type], queue, owner].filter(Boolean).join(" · ");
+}
+
+/** Returns the line below the results of a search that has ended. @type {(answer: Api.FindResults, found: number) => string} */
+function ending({ next, has_more, missing_partitions }, found) {
+  if (missing_partitions) return say(w.missingPartitions, { list: missing_partitions.join(", ") });
+  if (next || has_more) return w.moreFound;
+  return found ? "" : w.nothingFound;
+}
 
 export const find = () => {
   const [dialog, draw] = open(w.find);
@@ -23,8 +39,10 @@ export const find = () => {
       const answer = /** @type {Api.FindResults} */ (await read(withQuery("/find", { text, after })));
       if (text != wanted || !dialog.open) return;
       results = [...results, ...answer.results];
-      show(results, answer.next ? w.searching : answer.has_more ? w.moreFound : results.length ? "" : w.nothingFound);
-      if (answer.next && results.length < 20) look(text, results, answer.next);
+
+      const next = results.length < RESULTS_MAX && answer.next;
+      show(results, next ? w.searching : ending(answer, results.length));
+      if (next) look(text, results, next);
     } catch (failure) {
       show([], reason(/** @type {Failure} */ (failure)));
     }
@@ -39,9 +57,9 @@ export const find = () => {
 
   /** @type {(results: Api.Found[], note: string) => void} */
   const show = (results, note) => draw(html`<form class="form" @submit=${(/** @type {Event} */ event) => (event.preventDefault(), dialog.querySelector("a")?.click())}>
-    <label>${w.find}<input type="search" maxlength="128" spellcheck="false" @input=${type}></label>
+    <label>${w.find}<input type="search" maxlength="256" spellcheck="false" @input=${type}></label>
     <ul>${results.map((found) => html`<li><a href=${target(found)}><b>${found.name}</b>
-      <small>${[w.kinds[found.type], found.queue, found.tenant].filter(Boolean).join(" · ")}</small></a></li>`)}</ul>
+      <small>${placeOf(found)}</small></a></li>`)}</ul>
     <p class="faint" aria-live="polite">${note}</p>
   </form>`);
 

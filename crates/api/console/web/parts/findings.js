@@ -1,4 +1,4 @@
-// Describes the findings that need attention, and the outlook of a queue. The server determines the findings, with their
+// Describes the findings that need attention. The server determines the findings, with their
 // English messages, remedies and pages.
 import { html } from "../lit/lit-html.js";
 import { link, page } from "../page.js";
@@ -9,9 +9,6 @@ import { bytes, say, w, word } from "./words.js";
 
 /** Number of notices of past events that are shown. The rest are collapsed, so that they do not push the queues off the screen. */
 const NOTICES_SHOWN = 3;
-
-/** @type {(queue: Api.Queue) => View} */
-export const outlook = (queue) => flagged(queue.outlook.level ?? "soft", say(word(w.outlooks, queue.outlook.state), { ...queue, ...queue.outlook }));
 
 /**
  * Lists the findings. Reports "no issues" only if the server has just checked everything.

@@ -1,18 +1,17 @@
 // The messages of a queue, and the sources of its dead letters.
 import { html } from "../lit/lit-html.js";
 import { link, page, set } from "../page.js";
-import { action, button, chip, empty, pager, search, section, tabs } from "./controls.js";
+import { action, button, chip, empty, listEnd, pager, search, section, tabs } from "./controls.js";
 import { download } from "./messages/download.js";
 import { bulkButtons, currentTally, filterOf, groupingToggle, matchActions, matchSummary, refreshCount } from "./messages/matches.js";
 import { handleListed, messageDetails } from "./messages/details.js";
-import { handle, lastOperation, withCounts } from "./queue-actions.js";
+import { DROPPED, handle, loadOperation, unlessMissing, withCounts } from "./messages/disposal.js";
 import { isRevealed, revealToggle, viewer } from "./reveal.js";
 import { selection } from "./selection.js";
 import { table, unseen } from "./table.js";
 import { bytes, count, say, span, text, time, w, word } from "./words.js";
 
-/** The name under which the message routes serve the dropped messages of an account. */
-export const DROPPED = "holdfast.dropped";
+export { DROPPED };
 
 /** Cached responses that are too costly to request at each refresh, with their key and time. @type {Record<string, [string, number, unknown]>} */
 const kept = {};
@@ -23,25 +22,6 @@ const loadCached = async (kind, isFresh, ask, incarnation) => {
   if (isFresh || kept[kind]?.[0] != key || Date.now() - kept[kind][1] > 15_000) kept[kind] = [key, Date.now(), await ask()];
   return /** @type {never} */ (kept[kind][2]);
 };
-
-/**
- * Loads the progress of the last bulk action on this queue. When the action ends, the search results are reloaded.
- * @type {(get: Get) => Promise<Api.Operation | undefined>}
- */
-async function loadOperation(get) {
-  const { operation, place } = lastOperation;
-  if (!operation || place != location.pathname) return undefined;
-  if (operation.state != "running") return operation;
-  const now = await /** @type {Promise<Api.Operation>} */ (get(`/operations/${operation.id}`)).catch(unlessMissing);
-  if (lastOperation.operation == operation) lastOperation.operation = now;
-  if (now?.state != "running") page.refresh(true);
-  return now;
-}
-
-/** @type {(failure: Failure) => undefined} */
-function unlessMissing(failure) {
-  if (failure.status != 404) throw failure;
-}
 
 /** @type {(get: Get, at: string, query: Values, maxAge?: number) => Calls<MessageData>} */
 export function loadMessages(get, at, query, max_age) {
@@ -95,7 +75,7 @@ function preview(message) {
 function listedActions(queue, incarnation, rows) {
   const sequences = rows.map(({ sequence }) => sequence);
   const filter = { incarnation, sequences: sequences.join(), until: Math.max(...sequences) };
-  return bulkButtons((verb) => (verb == "download" ? download(queue, filter, rows.length) : handleListed(verb, queue, incarnation, rows)));
+  return bulkButtons((verb) => (verb == "download" ? download(queue, filter, rows.length) : handleListed(verb, queue, incarnation, rows)), true);
 }
 
 /** @type {<Row>(isShown: boolean, kind: string, show: (row: Row) => View) => [View, (row: Row) => View, string][]} */
@@ -133,10 +113,10 @@ function messageTable(queue, { list, whole }, { open, after, newest }) {
 }
 
 /**
- * Renders the messages section. `progress` shows the last bulk action, and `causeTabs` replaces the choice of a state.
- * @type {(queue: MessageQueue, data: MessageData, query: Values, progress: View, causeTabs?: View) => View}
+ * Renders the messages section. `causeTabs` replaces the choice of a state.
+ * @type {(queue: MessageQueue, data: MessageData, query: Values, causeTabs?: View) => View}
  */
-export function messages(queue, data, query, progress, causeTabs) {
+export function messages(queue, data, query, causeTabs) {
   const { list } = data;
   const { state, source, attribute, cause } = filterOf(query);
   const searched = list.searched == null || !(query.text || attribute) ? "" : say(list.searched_bodies ? w.searched : w.searchedIds, list);
@@ -150,16 +130,16 @@ export function messages(queue, data, query, progress, causeTabs) {
     ${chip("source", source)}${chip("attribute", attribute && say("{attribute}", { attribute }))}
     ${search(w.searchMessages, w.searchHint)}${bodiesToggle()}`;
   return section(w.messages, html`<p class="row note pager">${w.lookingChangesNothing}${page.session?.reads_bodies ? groupingToggle() : ""}</p>
-    ${progress}${matchSummary(queue)}${list.messages.length ? messageTable(queue, data, query) : empty(nothing, elsewhere)}
+    ${matchSummary(queue)}${list.messages.length ? messageTable(queue, data, query) : empty(nothing, elsewhere)}
     <div class="row pager">${pager(searched, list.next != null && { after: list.next })}
       ${list.next != null || query.newest ? button(query.newest ? w.oldestFirst : w.newestFirst, turn, "act") : ""}</div>`, tools);
 }
 
 /** Names the source queue of dead letters, or the topics of failed deliveries. @type {(source: Api.SourceList["sources"][0]) => View} */
-function origin({ source, topics = [], sent_directly }) {
+function origin({ source, exists, topics = [], sent_directly }) {
   /** @type {View[]} */
-  const parts = topics.map((name) => html`<a href=${link("topics", [], { text: name })}>${say(w.fromTopic, { name })}</a>`);
-  if (source) parts.push(html`<a href=${link("queues", page.params, { source })}>${source}</a>`);
+  const parts = topics.map((name) => html`<a href=${link("topics", [page.params[0], name])}>${say(w.fromTopic, { name })}</a>`);
+  if (source) parts.push(html`<a href=${link("queues", page.params, { source })}>${source}</a>${exists ? "" : html` <span class="badge">${w.sourceDeleted}</span>`}`);
   else if (sent_directly || !topics.length) parts.push(w.sentDirectly);
   return parts.map((part, i) => html`${i ? ", " : ""}${part}`);
 }
@@ -179,23 +159,40 @@ function returnQueues({ source, exists, messages, subscribers = [] }) {
   return subscribers.filter((one) => one.exists).map((one) => ({ source: one.queue, messages: one.messages }));
 }
 
-/** @type {(queue: MessageQueue, list: Api.SourceList) => View} */
-export const moveAllBack = (queue, { returnable, sources, incarnation, until }) => returnable ? action(w.moveBack, () => handle("move", queue, returnable, { incarnation, until },
-  withCounts(sources.flatMap(returnQueues)))) : "";
+/** Renders the button that moves back every message that has a queue to return to. @type {(queue: MessageQueue, list: Api.SourceList) => View} */
+export function moveAllBack(queue, { messages, returnable, sources, incarnation, until }) {
+  if (!returnable) return "";
+  return action(w.moveBack, () => handle("move", queue, {
+    n: returnable,
+    selection: { incarnation, until },
+    sources: withCounts(sources.flatMap(returnQueues), returnable),
+    staying: messages - returnable,
+  }));
+}
 
-/** @type {(queue: MessageQueue, list: Api.SourceList) => View} */
-export const sourceTable = (queue, { sources, incarnation, until }) => html`<section>${table(w.cameFrom, sources, [
-  [w.cameFrom, origin, "wrap"],
-  ...causeColumn(sources.some(({ causes }) => causes), "wrap", causeLinks),
-  [w.messages, ({ messages }) => count(messages), "n"],
-  [w.firstSent, ({ first }) => time(first), "w3"],
-  [w.lastSent, ({ last }) => time(last), "w3"],
-  [w.after, ({ receives }) => (receives ? say(w.nReceives, { receives }) : "–"), "w2"],
-  [unseen(w.actions), (row) => {
-    const { source, messages } = row;
-    const selection = { incarnation, until, source: source ?? "" };
-    const back = source && row.exists ? source : withCounts(returnQueues(row));
-    return html`<span class="row tools">${action(back ? w.moveBack : `${w.move}…`, () => handle("move", queue, messages, selection, back), "act")}
-      ${action(`${w.delete}…`, () => handle("delete", queue, messages, selection), "act")}</span>`;
-  }],
-], { key: ({ source }) => source })}</section>`;
+/** @type {(queue: MessageQueue, list: Api.SourceList, row: Api.Source) => View} */
+function sourceActions(queue, { incarnation, until }, row) {
+  const all = { n: row.messages, selection: { incarnation, until, source: row.source ?? "" } };
+  const homes = returnQueues(row);
+  const returnable = homes.reduce((sum, { messages }) => sum + messages, 0);
+  const back = { ...all, n: returnable, sources: row.source ?? withCounts(homes), staying: row.messages - returnable };
+
+  return html`<span class="row tools">${action(returnable ? w.moveBack : `${w.move}…`, () => handle("move", queue, returnable ? back : all), "act")}
+    ${action(`${w.delete}…`, () => handle("delete", queue, all), "act")}</span>`;
+}
+
+/** Renders the sources of a queue's messages, or nothing for an empty queue. @type {(queue: MessageQueue, list: Api.SourceList) => View} */
+export function sourceTable(queue, list) {
+  const { sources, total, next } = list;
+  if (!total) return "";
+
+  return html`<section>${table(w.cameFrom, sources, [
+    [w.cameFrom, origin, "wrap"],
+    ...causeColumn(sources.some(({ causes }) => causes), "wrap", causeLinks),
+    [w.messages, ({ messages }) => count(messages), "n"],
+    [w.firstSent, ({ first }) => time(first), "w3"],
+    [w.lastSent, ({ last }) => time(last), "w3"],
+    [w.after, ({ receives }) => (receives ? say(w.nReceives, { receives }) : "–"), "w2"],
+    [unseen(w.actions), (row) => sourceActions(queue, list, row)],
+  ], { key: ({ source }) => source })}${listEnd({ shown: sources.length, total, next, key: "after_sources" })}</section>`;
+}

@@ -109,7 +109,7 @@ export const say = (template, values = {}) => {
       const forms = plurals.split("|");
       if (plurals) return forms[["one", "few"].indexOf(new Intl.PluralRules(language).select(value)) + 1] || forms.at(-1);
       if (typeof value == "string") return /^[ -~\u202f]*$/.test(value) ? value : `\u2068${visible(value)}\u2069`;
-      if (/(retention|timeout|delay)_seconds$/.test(name)) return period(value);
+      if (/(retention|timeout|delay|max_wait)_seconds$/.test(name)) return period(value);
       return (/seconds/.test(name) ? span : /per_second$/.test(name) ? rate : /bytes$/.test(name) ? bytes : /millis$/.test(name) ? millis : count)(value);
     });
 };

@@ -17,7 +17,9 @@ function causeTabs(list) {
   const totals = new Map();
   for (const [cause, n] of list.sources.flatMap(({ causes = {} }) => Object.entries(causes))) totals.set(cause, (totals.get(cause) ?? 0) + n);
 
-  const choices = [...totals].map(([cause, n]) => /** @type {Choice} */ ([cause, word(w.dropCauses, cause), n]));
+  // The sums of one page of sources would be too low.
+  const isWhole = list.sources.length == list.total;
+  const choices = [...totals].map(([cause, n]) => /** @type {Choice} */ ([cause, word(w.dropCauses, cause), isWhole ? n : undefined]));
   return tabs(w.dropCause, "cause", [["", w.all, list.messages], ...choices]);
 }
 
@@ -27,7 +29,7 @@ export const dropped = {
   tab: "accounts",
   load(get, query, max_age) {
     const at = path`/queues/${page.params[0]}/${DROPPED}`;
-    const calls = { sources: get(`${at}/sources`, { max_age }), ...loadMessages(get, at, query, max_age) };
+    const calls = { sources: get(`${at}/sources`, { after: query.after_sources, max_age }), ...loadMessages(get, at, query, max_age) };
     return Object.fromEntries(Object.entries(calls).map(([name, call]) => [name, Promise.resolve(call).catch(unlessNone)]));
   },
   view({ sources, list, ...rest }, query) {
@@ -36,11 +38,12 @@ export const dropped = {
     const queue = { account, name: DROPPED, is_dead_letter_queue: true, visible: 0, in_flight: 0, delayed: 0 };
     const head = html`${heading([[w.tabs.accounts, link("accounts", [])], [account, link("accounts", [], { tenant: account })]],
       html`<h1>${w.droppedMessages}</h1>`, sources && moveAllBack(queue, sources))}<p class="story">${w.droppedStory}</p>`;
-    if (!list || !sources?.messages) return html`${head}${empty(w.noDroppedMessages, "")}`;
+    const operation = sources?.operation ?? rest.operation;
+    const progress = operation ? html`<section>${operationTable([operation])}</section>` : "";
+    if (!list || !sources?.messages) return html`${head}${progress}${empty(w.noDroppedMessages, "")}`;
 
     const data = { ...rest, list };
-    return html`${head}${linkedMessage(queue, data)}
-      ${sources.operation ? html`<section>${operationTable([sources.operation])}</section>` : ""}${sourceTable(queue, sources)}
-      <div class="rule">${messages(queue, data, query, data.operation && operationTable([data.operation]), causeTabs(sources))}</div>`;
+    return html`${head}${linkedMessage(queue, data)}${progress}${sourceTable(queue, sources)}
+      <div class="rule">${messages(queue, data, query, causeTabs(sources))}</div>`;
   },
 };

@@ -1,31 +1,29 @@
 import { html } from "../lit/lit-html.js";
-import { go, link, path } from "../page.js";
+import { link, page } from "../page.js";
 import { newKey } from "../parts/access-keys.js";
 import { spark } from "../parts/chart.js";
 import { action, button, chip, empty, narrow, pager, search, section, sums, tabs } from "../parts/controls.js";
-import { ask } from "../parts/dialog.js";
-import { accountField, field } from "../parts/forms/fields.js";
-import { attention, outlook } from "../parts/findings.js";
+import { attention } from "../parts/findings.js";
 import { needsAccount } from "../parts/first-steps.js";
+import { badges, outlook, ownDeadLetters } from "../parts/queues/facts.js";
+import { createQueue } from "../parts/queues/settings.js";
 import { table } from "../parts/table.js";
 import { count, rate, say, span, w } from "../parts/words.js";
 import { newAccount } from "./accounts.js";
 
 const PAGE = 50;
 
-const create = () => ask({
-  title: w.newQueue,
-  expect: "creates",
-  body: () => html`${accountField()}${field(w.name, "name", { required: true })}<p class="faint">${w.fifoHint}</p>`,
-  submit: w.create,
-  run: async ({ account, name }, { post }) => {
-    await post(path`/tenants/${account}/sqs/CreateQueue`, { QueueName: name, Attributes: name.endsWith(".fifo") ? { FifoQueue: "true" } : {} });
-    go(link("queues", [account, name]));
-  },
-});
+/** @type {(queue: Api.Queue) => string} */
+const linkTo = (queue) => link("queues", [queue.tenant ?? queue.account, queue.name]);
 
-/** @type {(queue: Api.Queue, name?: string) => string} */
-const linkTo = (queue, name = queue.name) => link("queues", [queue.tenant ?? queue.account, name]);
+/** @param {Api.Queue} queue */
+function nameCell(queue) {
+  // Several accounts may have a queue of the same name.
+  const owner = Number(page.session?.tenants.length) > 1 ? queue.tenant ?? queue.account : "";
+  const kinds = [queue.is_dead_letter_queue && w.kinds.deadLetters, queue.jobs && w.kinds.jobs, queue.subscriber && w.kinds[queue.subscriber]];
+  return html`<a href=${linkTo(queue)}>${queue.name}</a><small>${[owner || queue.tenant, ...kinds].filter(Boolean).join(" · ")}</small> ${badges(queue)}
+    <span class="narrow faint">${owner}</span><span class="narrow">${outlook(queue)}</span>`;
+}
 
 /** Leaves out the quarantined jobs, which SQS's counters include as delayed unless a dead-letter queue holds them. @param {Api.Queue} queue */
 const delayed = (queue) => (queue.dead_letter_queue ? queue.delayed : Math.max(0, queue.delayed - (queue.jobs?.quarantined ?? 0)));
@@ -36,8 +34,7 @@ const quarantinedColumn = () => [w.jobStates.quarantined, ({ account, tenant, na
 
 /** @type {(queues: Api.Queue[]) => Column<Api.Queue>[]} */
 const columns = (queues) => [
-  [w.queue, (queue) => html`<a href=${linkTo(queue)}>${queue.name}</a><small>${[queue.tenant, queue.is_dead_letter_queue && w.kinds.deadLetters,
-    queue.jobs && w.kinds.jobs, queue.subscriber && w.kinds[queue.subscriber]].filter(Boolean).join(" · ")}</small><span class="narrow">${outlook(queue)}</span>`, "wrap", "name"],
+  [w.queue, nameCell, "wrap", "name"],
   [w.lastHour, (queue) => spark(queue.history?.visible ?? [], "visible", 60 * Number(queue.deleted_per_second)), "w2"],
   [w.visible, (queue) => count(queue.visible), "n", "visible"],
   [w.inFlight, (queue) => count(queue.in_flight), "n w3", "in_flight"],
@@ -47,7 +44,7 @@ const columns = (queues) => [
   [w.sent + w.perS, (queue) => rate(queue.sent_per_second), "n w1", "sent"],
   [w.deleted + w.perS, (queue) => rate(queue.deleted_per_second), "n w1", "deleted"],
   [w.outlook, outlook, "w3 fifth", "outlook"],
-  [w.deadLetters, (queue) => (queue.dead_letters ? html`<a href=${linkTo(queue, `${queue.dead_letter_queue}`)}>${count(queue.dead_letters)}</a>` : count(queue.dead_letters)), "n w2", "dead_letters"],
+  [w.deadLetters, ownDeadLetters, "n w2", "dead_letters"],
 ];
 
 /** @type {ScreenOf<{ list: Api.QueueList, findings: Api.FindingList, past: Api.History, info?: Api.ServerInfo }>} */
@@ -66,7 +63,7 @@ export const queues = {
   view: ({ list, findings, past, info }, { tenant, sort = "outlook", order = sort == "name" ? "asc" : "desc", skip }) => {
     const { counts, sums: all, quarantined, total } = list, from = +skip || 0, to = from + list.queues.length;
     const rows = info ? empty(w.noQueues, needsAccount() ? w.accountFirst : say(w.noQueuesHint, info), `holdfast queue create orders\nholdfast send orders --body '{"id":42}'`)
-      : to > from ? html`${table(w.tabs[""], list.queues, columns(list.queues), { key: (queue) => linkTo(queue), sort, order })}${pager(say(w.range, { from: from + 1, to, total }), to < total && { skip: to })}`
+      : to > from ? html`${table(w.tabs[""], list.queues, columns(list.queues), { key: linkTo, sort, order })}${pager(say(w.range, { from: from + 1, to, total }), to < total && { skip: to })}`
       : empty(w.noQueueMatches, button(w.showAllQueues, () => narrow({ text: "", show: "" })));
     return html`<h1 class="sr">${w.tabs[""]}</h1>
       ${sums([
@@ -81,6 +78,6 @@ export const queues = {
       ${section(w.tabs[""], rows, html`
         ${tabs(w.show, "show", [["", w.all, counts.all], ["with_messages", w.withMessages, counts.with_messages], ["dead_letters", w.deadLetters, counts.dead_letters], ["paused", w.paused, counts.paused]])}
         ${chip("tenant", tenant)}${search(w.filterByName)}
-        ${needsAccount() ? action(w.newAccount, () => newAccount(newKey), "button main", "admin") : action(w.newQueue, create)}`)}`;
+        ${needsAccount() ? action(w.newAccount, () => newAccount(newKey), "button main", "admin") : action(w.newQueue, createQueue)}`)}`;
   },
 };

@@ -1,7 +1,9 @@
 // What the home page says before and after messages are lost.
 const assert = require("node:assert/strict");
+const { once } = require("node:events");
+const { createServer } = require("node:http");
 const { api, eventually, visit } = require("../harness.cjs");
-const { assertAccessible } = require("../looks.cjs");
+const { assertAccessible, assertGoodDialog } = require("../looks.cjs");
 
 const { sqs, sns, arn, rest } = api.account("000000000000");
 const MINUTE = 60;
@@ -54,7 +56,7 @@ visit("dropped deliveries name the queue and the cause", async (page) => {
   await page.sees(/gone\s*20 messages dropped: the queue does not exist/);
 });
 
-visit("a blocked group leads to the message that blocks it", async (page) => {
+visit("a blocked group leads to the message that blocks it, and one action removes that message from its consumer", async (page) => {
   const Attributes = { FifoQueue: "true", ContentBasedDeduplication: "true", VisibilityTimeout: "7200" };
   await sqs("CreateQueue", { QueueName: "steps.fifo", Attributes });
   await send("steps.fifo", 21, { MessageGroupId: "<b>g</b>" });
@@ -66,12 +68,44 @@ visit("a blocked group leads to the message that blocks it", async (page) => {
   await assertAccessible(page);
   await page.role("link", "View message").press("Enter");
   await page.sees(Messages[0].MessageId);
-});
+
+  await page.sees(/<b>g<\/b>\s*in flight\s*0\s*20/, page.rows("Blocked groups"));
+  await page.push("Delete…", page.rows("Blocked groups"));
+  await assertGoodDialog(page);
+  await page.submit("Delete 1 message");
+  await page.sees("Deleted 1 of 1.", page);
+  assert.equal((await sqs("ReceiveMessage", { QueueUrl: "steps.fifo" })).Messages[0].Body, "step 1");
+}, { failing: /404/ });
 
 visit("a purge is listed too", async (page) => {
   await sqs("PurgeQueue", { QueueUrl: "steps.fifo" });
   await openHome(page);
-  await page.sees("21 messages purged");
+  await page.sees("20 messages purged");
+});
+
+visit("a queue's page lists the groups that are held back", async (page) => {
+  await sqs("CreateQueue", { QueueName: "calls" });
+  await rest("PUT", "/limits/calls", { rate_per_group: { jobs: 1, per_seconds: 3600 } });
+  await rest("POST", "/jobs/calls", { jobs: ["a", "b", "c"].map((id) => ({ id, group: "acme" })) });
+  await rest("POST", "/claims/calls", {});
+  await page.open("/queues/000000000000/calls");
+  await page.sees(/acme\s*at its rate limit\s*2/, page.rows("Held groups"));
+  await assertAccessible(page);
+});
+
+visit("the queue of a failing webhook shows that state, with its URL and its topic", async (page) => {
+  const receiver = createServer((_, response) => response.writeHead(500, { connection: "close" }).end()).listen(0, "127.0.0.1").unref();
+  await once(receiver, "listening");
+  const url = `http://127.0.0.1:${receiver.address().port}/hook`;
+  const { TopicArn } = await sns("CreateTopic", { Name: "alerts" });
+  await api.call("POST", "/topics/000000000000/alerts/webhooks", { url });
+  await sns("Publish", { TopicArn, Message: "m" });
+
+  await page.open("/");
+  await page.rows("Queues").filter({ hasText: "webhook failing" }).getByRole("link").click();
+  await page.sees("The webhook is not getting its messages. 1 message waiting.");
+  await page.sees(url, page.locator("main > .addresses"));
+  await page.role("link", "alerts", page.role("region", "Settings")).waitFor();
 });
 
 visit("deleting a queue names its schedules, before and afterwards", async (page) => {

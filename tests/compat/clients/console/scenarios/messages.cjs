@@ -41,8 +41,12 @@ visit("a message is sent, looked at without being received, and then received", 
   await page.push("New queue");
   await assertGoodDialog(page);
   await page.field("Name").fill("first");
+  await page.field("Dead-letter queue").fill(` ${account.arn("first-failed")} `);
+  await page.field("Acceptable wait (s)").fill("90");
   await page.submit("Create");
+  await page.sees("Created first. Created its dead-letter queue first-failed.", page);
   await page.role("heading", "first").waitFor();
+  await page.sees(/Acceptable wait\s*1 min 30 s.*Dead-letter queue\s*first-failed/s, page.role("region", "Settings"));
   await page.sees("No messages");
   await page.push("Send message");
   await page.field("Body").fill(body);
@@ -68,6 +72,18 @@ visit("a message is sent, looked at without being received, and then received", 
   await page.sees("No messages");
   await page.push("In flight 1");
   await page.role("button", message.MessageId.slice(0, 8)).waitFor();
+
+  await page.role("link", "first-failed").click();
+  await page.role("heading", "first-failed").waitFor();
+  await page.choose("Delete…");
+  await page.sees(/1 queue loses its dead-letter queue.*: first\./, page.dialog);
+  await page.submit("Cancel");
+
+  await page.go("/");
+  await page.push("New queue");
+  await page.field("Name").fill("first");
+  await page.submit("Create");
+  await page.sees("first already exists.", page);
 }, { permissions: ["clipboard-read", "clipboard-write"] });
 
 visit("dead letters go back to their own queues, but not one that came after the dialog opened", async (page) => {
@@ -78,6 +94,10 @@ visit("dead letters go back to their own queues, but not one that came after the
     await send(name, ...sent);
     await failAll(name);
   }
+  await page.open("/");
+  await page.role("link", "1", page.rows("Queues").filter({ hasText: "returns" })).click();
+  await page.sees("1 match");
+
   await page.open("/");
   await page.role("link", "View", page.role("region", "Needs attention")).click();
   await page.push("Count by attribute");
@@ -106,8 +126,9 @@ visit("only the chosen messages are moved and deleted", async (page) => {
   const shows = (count) => eventually(() => page.rows("Messages").count(), count);
   await open(page, "mixed");
   await page.push("Move…", await openMessage(page, 0));
-  await page.field("Destination queue").fill("aside");
+  await page.field("Destination queue").fill(url("aside").QueueUrl);
   await page.submit("Move 1 message");
+  await page.sees("Moved 1 of 1.", page);
   await shows(4);
   await page.push("Delete…", await openMessage(page, 0));
   await page.submit("Delete 1 message");
@@ -139,7 +160,7 @@ visit("deleting a queue asks again if it holds more than was said, and spares on
   assert.equal(await visible("reborn"), 1);
 }, { failing: /404|412/ });
 
-visit("settings change, a refusal stays in its dialog, and a queue is paused, purged and deleted", async (page) => {
+visit("settings change, a refusal stays in its dialog, and a queue is protected, paused, purged and deleted", async (page) => {
   await sdk.createQueue({ QueueName: "tuned" });
   await send("tuned", "one", "two");
   await open(page, "tuned");
@@ -153,9 +174,29 @@ visit("settings change, a refusal stays in its dialog, and a queue is paused, pu
   assert.equal((await attributes("tuned")).MessageRetentionPeriod, "345600");
   await assertGoodDialog(page);
   await page.field("Visibility timeout (s)").fill("45");
+  await page.field("Acceptable wait (s)").fill("600");
+  await sdk.setQueueAttributes({ ...url("tuned"), Attributes: { ReceiveMessageWaitTimeSeconds: "1" } });
   await page.submit("Save");
   await page.sees(/Retention period\s*2 h\s*Visibility timeout\s*45 s/, page.role("region", "Settings"));
+  await page.sees(/Long-poll wait\s*1 s\s*Acceptable wait\s*10 min/, page.role("region", "Settings"));
   assert.equal((await attributes("tuned")).VisibilityTimeout, "45");
+
+  await page.choose("Edit settings");
+  await page.field("Visibility timeout (s)").fill("50");
+  await sdk.setQueueAttributes({ ...url("tuned"), Attributes: { VisibilityTimeout: "60", ReceiveMessageWaitTimeSeconds: "0" } });
+  await page.push("Save");
+  await page.sees("It was edited.", page.dialog);
+  await page.submit("Close");
+
+  await page.role("switch", "Protection").click();
+  await page.submit("Protect");
+  await page.sees(/^protected$/);
+  await page.push("More");
+  assert.equal(await page.getByRole("menuitem", { name: "This queue is protected.", disabled: true }).count(), 2);
+  await assertAccessible(page);
+  await page.role("menuitem", "End protection…").click();
+  await page.submit("End protection");
+  await page.getByRole("switch", { checked: false }).waitFor();
 
   await page.push("Pause");
   await page.sees("Delivery is paused.");
@@ -178,20 +219,26 @@ visit("settings change, a refusal stays in its dialog, and a queue is paused, pu
   await page.submit("Delete");
   await page.role("heading", "Needs attention").waitFor();
   await assert.rejects(attributes("tuned"), { name: "QueueDoesNotExist" });
-}, { failing: /40[04]/ });
+}, { failing: /40[04]|412/ });
 
-visit("a FIFO queue takes a group, and a copy keeps every byte", async (page) => {
+visit("a FIFO queue reports a duplicate, and a copy keeps every byte that was not edited", async (page) => {
   const [MessageBody, bytes] = ["line 1\r\nline 2\r\n", Uint8Array.of(0, 255, 10)];
   await sdk.createQueue({ QueueName: "ledger.fifo", Attributes: { FifoQueue: "true" } });
   const MessageAttributes = { raw: { DataType: "Binary", BinaryValue: bytes } };
   await sdk.sendMessage({ ...url("ledger.fifo"), MessageBody, MessageAttributes, MessageGroupId: "a", MessageDeduplicationId: "1" });
   await open(page, "ledger.fifo");
+  await page.push("Send message");
+  for (const [label, value] of [["Body", "again"], ["Group", "a"], ["Deduplication ID", "1"]]) await page.field(label).fill(value);
+  await page.submit("Send");
+  await page.sees("Duplicate of an earlier message", page);
+
   await page.push("Show bodies");
   await page.push("Edit and resend…", await openMessage(page, 0));
+  await page.field("Body").fill("line 1\nline 3\n");
   await page.field("Group").fill("b");
   await page.submit("Send");
   const received = (await receive("ledger.fifo")).map((it) => [it.Attributes.MessageGroupId, it.Body, it.MessageAttributes.raw.BinaryValue]);
-  assert.deepEqual(received.sort(), [["a", MessageBody, bytes], ["b", MessageBody, bytes]]);
+  assert.deepEqual(received.sort(), [["a", MessageBody, bytes], ["b", "line 1\r\nline 3\r\n", bytes]]);
 });
 
 visit("markup and changes of direction in bodies, attributes and tags stay text", async (page) => {

@@ -26,7 +26,7 @@ export function attempts(request) {
     /** The number of equal requests in this press, each of which has its own id. @type {Map<string, number>} */
     const repeats = new Map();
 
-    return async (method, to, body) => {
+    return async (method, to, body, alsoExpected) => {
       const text = JSON.stringify([method, to, body]);
       repeats.set(text, (repeats.get(text) ?? 0) + 1);
       const key = `${repeats.get(text)} ${text}`;
@@ -37,7 +37,7 @@ export function attempts(request) {
       known.set(key, attempt);
 
       try {
-        const value = await request(method, to, body, { id: attempt.id, expect });
+        const value = await request(method, to, body, { id: attempt.id, expect: alsoExpected ? { ...expect, ...alsoExpected } : expect });
         known.set(key, { id: attempt.id, response: { value } });
         return value;
       } catch (error) {

@@ -29,7 +29,7 @@ export function withRaisedBounds(expected, current) {
 
 /** Describes the present values of the fields that have changed. @type {(current: Current) => string} */
 export function describeChange(current) {
-  const states = { ...w.changes.states, ...w.jobStates };
+  const states = { ok: w.changes.states.active, visible: w.visible, in_flight: w.inFlight, delayed: w.delayed, ...w.changes.states, ...w.jobStates };
   // A new state explains a new wait.
   const changes = Object.entries(current).filter(([name]) => name != "waiting_for" || !("state" in current));
   const sentences = changes.map(([name, value]) => {

@@ -1,17 +1,21 @@
 // One message: its readable body, its details, and its actions.
 import { html } from "../../lit/lit-html.js";
-import { link, page, path } from "../../page.js";
+import { link, page } from "../../page.js";
 import { action, button, copy, facts } from "../controls.js";
 import { ask, tell } from "../dialog.js";
 import { area, attributeFields, check, field } from "../forms/fields.js";
-import { handle, messageAttributes, withCounts } from "../queue-actions.js";
-import { body, count, say, text, time, w, word } from "../words.js";
+import { messageAttributes, queuePath } from "../queues/actions.js";
+import { body, count, language, say, text, time, w, word } from "../words.js";
+import { handle, withCounts } from "./disposal.js";
 
 /** The chosen view of bodies: "", "envelope" or "decoded". The choice carries over to the next message, which is usually similar. */
 let form = "";
 
 /** @type {(queue: MessageQueue, message: Api.Message) => string} */
-const addressOf = (queue, message) => path`/queues/${queue.account}/${queue.name}/messages/${`${message.sequence}`}`;
+const addressOf = (queue, message) => `${queuePath(queue)}/messages/${message.sequence}`;
+
+/** @type {(message: Api.Message) => Expected} */
+const confirmedMessage = ({ message_id, state }) => ({ message_id, state });
 
 /** @type {(verb: "move" | "delete", queue: MessageQueue, incarnation: number, chosen: Api.Message[]) => void} */
 export function handleListed(verb, queue, incarnation, chosen) {
@@ -20,7 +24,14 @@ export function handleListed(verb, queue, incarnation, chosen) {
   const sequences = chosen.map(({ sequence }) => sequence);
   const counted = sources.map((source) => ({ source, messages: homes.filter((home) => home == source).length }));
   const names = sources.length == 1 ? sources[0] : withCounts(counted);
-  handle(verb, queue, chosen.length, { incarnation, sequences }, sources.every(Boolean) ? `${names}` : "");
+  const inFlight = chosen.filter(({ state }) => state == "in_flight").length;
+
+  handle(verb, queue, {
+    n: chosen.length,
+    selection: { incarnation, sequences },
+    sources: sources.every(Boolean) ? `${names}` : "",
+    inFlight: inFlight == chosen.length ? "all" : inFlight ? "some" : undefined,
+  });
 }
 
 /** @type {(queue: MessageQueue, incarnation: number, message: Api.Message) => void} */
@@ -54,18 +65,21 @@ function resend(queue, incarnation, message) {
 
     const outcome = say(resent.original_deleted ? w.resentAndDeleted : w.resent, resent);
     // Report a failed delete separately. The form must still close, or the copy could be sent twice.
-    if (resent.delete_error) tell(outcome, html`<p role="alert" class="critical">${say(w.originalNotDeleted, resent)}</p>`);
+    if (resent.delete_error) {
+      const problem = say(w.originalNotDeleted, { delete_error: language == "en" ? resent.delete_error : null });
+      tell(outcome, html`<p role="alert" class="critical">${problem}</p>`);
+    }
     return outcome;
   }
 
-  ask({ title: w.editAndResend, expect: "selection", body: fields, submit: w.send, run });
+  ask({ title: w.editAndResend, expect: confirmedMessage(message), body: fields, submit: w.send, run });
 }
 
 /** @type {(queue: MessageQueue, incarnation: number, message: Api.Message) => void} */
 function release(queue, incarnation, message) {
   ask({
     title: w.makeVisible,
-    expect: "selection",
+    expect: confirmedMessage(message),
     body: () => html`<p>${message.is_job ? w.makeJobVisibleHint : w.makeVisibleHint}</p>`,
     submit: w.makeVisible,
     run: async (_, { post }) => {
@@ -103,7 +117,7 @@ function properties(message) {
     [w.group, message.message_group_id && text(message.message_group_id)],
     [w.cameFrom, message.dead_letter_source],
     [w.dropCause, message.cause && word(w.dropCauses, message.cause)],
-    [w.publishedTo, topic && html`<a href=${link("topics", [], { text: topic })}>${topic}</a>`],
+    [w.publishedTo, topic && html`<a href=${link("topics", [page.params[0], topic])}>${topic}</a>`],
     [w.cameFrom, message.replayed ? w.archive.replayed : null],
     [w.messageSubject, published?.subject && text(published.subject)],
     ...attributes.map(([name, { value, base64 }]) => /** @type {[View, View]} */ ([text(name), text(base64 ?? value)])),
@@ -117,12 +131,16 @@ function properties(message) {
 export function messageDetails(queue, incarnation, message, isWhole) {
   const shown = shownBody(message);
   const disposal = (/** @type {"move" | "delete"} */ verb) => action(`${w[verb]}…`, () => handleListed(verb, queue, incarnation, [message]));
+  const isInFlight = message.state == "in_flight";
+  const runningJobs = link("jobs", [], { tenant: page.params[0], queue: queue.name, state: "running" });
+
   return html`<div class="cols"><div class="message">
     ${shown == null ? html`<p class="soft note">${page.session?.reads_bodies ? w.bodyHidden : w.needsBodies}</p>` : body(shown)}
     <p class="row pager">${message.published && formToggle("envelope", w.showEnvelope, w.hideEnvelope)}
       ${message.decoded && formToggle("decoded", w.decodeBase64, w.showEncoded)}</p>
     <p class="row">${isWhole ? button(w.copy, () => copy(`${shown}`)) : ""}
       ${isWhole && !message.is_job ? action(`${w.editAndResend}…`, () => resend(queue, incarnation, message)) : ""}
-      ${message.state == "in_flight" ? action(`${w.makeVisible}…`, () => release(queue, incarnation, message)) : [disposal("move"), disposal("delete")]}</p>
+      ${isInFlight ? action(`${w.makeVisible}…`, () => release(queue, incarnation, message)) : ""}
+      ${isInFlight && message.is_job ? html`<a href=${runningJobs}>${w.disposal.cancelJob}</a>` : [disposal("move"), disposal("delete")]}</p>
     </div>${properties(message)}</div>`;
 }

@@ -1,9 +1,10 @@
 // All messages that match the current search: their count, counts by attribute, and Move, Delete and Download.
 import { html } from "../../lit/lit-html.js";
-import { page, path, read, withQuery } from "../../page.js";
+import { page, read, withQuery } from "../../page.js";
 import { action, button, narrow, notify } from "../controls.js";
+import { SOURCES_NAMED, handle, withCounts } from "./disposal.js";
 import { download } from "./download.js";
-import { handle, withCounts } from "../queue-actions.js";
+import { queuePath } from "../queues/actions.js";
 import { viewer } from "../reveal.js";
 import { table } from "../table.js";
 import { count, reason, say, text, w } from "../words.js";
@@ -94,15 +95,20 @@ export async function refreshCount(at, isFresh) {
 /** Returns the finished count of the current search, if there is one. */
 export const currentTally = () => (counting?.key == countKey() ? counting.tally : undefined);
 
-/** Names the queues that the selected dead letters came from. @type {(at: string, selection: Filter & Query) => Promise<string>} */
-async function sourcesOf(at, selection) {
+/** Names the queues that the selected dead letters came from. @type {(at: string, selection: Filter & Query, total: number) => Promise<string>} */
+async function sourcesOf(at, selection, total) {
   if (selection.source) return selection.source;
   const list = /** @type {Api.SourceList} */ (await read(`${at}/sources`));
   const names = list.sources.flatMap(({ source }) => source ?? []);
   if (names.length == 1) return names[0];
+
   const counted = [];
-  for (const source of names) counted.push({ source, messages: (await countAll(at, { ...selection, source })).matches });
-  return withCounts(counted.filter(({ messages }) => messages));
+  for (const source of names) {
+    const { matches } = await countAll(at, { ...selection, source });
+    if (matches) counted.push({ source, messages: matches });
+    if (counted.length == SOURCES_NAMED) break;
+  }
+  return withCounts(counted, total);
 }
 
 /** Renders the buttons that act on all matches. The count fixes `until`, so later arrivals are not affected. @type {(queue: MessageQueue) => View} */
@@ -112,24 +118,26 @@ export function matchActions(queue) {
   /** @param {"move" | "delete" | "download"} verb */
   async function start(verb) {
     try {
-      const at = path`/queues/${queue.account}/${queue.name}`;
+      const at = queuePath(queue);
       const { matches, with_source, incarnation, until } = currentTally() ?? await countAll(at, filter);
       const selection = { ...filter, incarnation, until };
-      if (verb == "download") await download(queue, selection, matches);
-      else handle(verb, queue, matches, { ...selection, expected: matches }, verb == "move" && with_source == matches ? await sourcesOf(at, selection) : "");
+      if (verb == "download") return await download(queue, selection, matches);
+
+      const sources = verb == "move" && with_source == matches ? await sourcesOf(at, selection, matches) : "";
+      handle(verb, queue, { n: matches, selection: { ...selection, expected: matches }, sources });
     } catch (error) {
       notify(reason(/** @type {Failure} */ (error)));
     }
   }
 
   // Without permission to read bodies, a text search matches only IDs, and such messages are selected individually.
-  return filter.text && !page.session?.reads_bodies ? "" : bulkButtons(start);
+  return filter.text && !page.session?.reads_bodies ? "" : bulkButtons(start, filter.state != "in_flight");
 }
 
-/** @type {(start: (verb: "move" | "delete" | "download") => void) => View} */
-export function bulkButtons(start) {
+/** @type {(start: (verb: "move" | "delete" | "download") => void, canChange: boolean) => View} */
+export function bulkButtons(start, canChange) {
   const changes = html`${action(`${w.move}…`, () => start("move"))}${action(`${w.delete}…`, () => start("delete"))}`;
-  return html`${page.query.state == "in_flight" ? "" : changes}${page.session?.reads_bodies ? button(w.download, () => start("download")) : ""}`;
+  return html`${canChange ? changes : ""}${page.session?.reads_bodies ? button(w.download, () => start("download")) : ""}`;
 }
 
 /** @param {string} by */

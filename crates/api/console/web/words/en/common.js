@@ -66,7 +66,7 @@ export default {
     b: "Show or hide bodies and inputs",
   },
   find: "Find a queue, job or message",
-  findHint: "Part of a name or job ID, or a full message ID.",
+  findHint: "Part of a name or job ID, a URL or ARN, or the first 8 characters of a message ID.",
   searching: "Searching…",
   moreFound: "Keep typing to narrow the results.",
   nothingFound: "Nothing found.",

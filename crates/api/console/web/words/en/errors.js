@@ -23,6 +23,11 @@ export default {
     // Queues and messages
     no_queue: "The queue does not exist.",
     protected: "This queue is protected.",
+    dead_letter_name: "A dead-letter queue is another queue, whose name has 1 to 80 letters, digits, hyphens and underscores, and ends with .fifo only for a FIFO queue.",
+    other_account: "The URL or ARN must belong to this account.",
+    unusable_policy: "The queue's access policy is malformed or too long, so correct the policy first.",
+    no_destination: "The messages need an existing destination: another queue of the same account and type.",
+    in_flight: "The original is in flight, so it cannot be deleted.",
     queue_replaced: "The queue was deleted and recreated.",
     queue_type: "Messages move only between queues of the same type.",
     name_reserved: "The name of a deleted queue stays reserved for {max} s.",
@@ -96,11 +101,19 @@ export default {
   // The subject of a dialog has changed.
   changes: {
     nothingDone: "Nothing was done, because this has changed since the dialog opened.",
+    notSwitched: "Nothing was done, because the page was out of date.",
     confirmAgain: "Confirm again to include them.",
     fields: {
       state: "Its state is now “{value}”.",
       epoch: "It was replayed.",
       incarnation: "It was deleted and recreated.",
+      message_id: "It is another message.",
+      max_wait_seconds: "Its acceptable wait was edited.",
+      concurrency: "Its limits were edited.",
+      concurrency_per_group: "Its limits were edited.",
+      rate: "Its limits were edited.",
+      rate_per_group: "Its limits were edited.",
+      quarantine_seconds: "Its limits were edited.",
       created: "It was deleted and recreated.",
       messages: "It now has {value} {value|message|messages}.",
       waiting: "It has {value} waiting {value|message|messages} now.",
@@ -110,6 +123,8 @@ export default {
       waiting_for: "It now waits for something else.",
     },
     flags: {
+      "protected.true": "It is protected.",
+      "protected.false": "It is no longer protected.",
       "paused.true": "It is paused.",
       "paused.false": "It was resumed.",
       "suspended.true": "It is suspended.",

@@ -67,7 +67,7 @@ export default {
     b: "Mostrar u ocultar cuerpos y entradas",
   },
   find: "Buscar cola, tarea o mensaje",
-  findHint: "Parte de un nombre o ID de tarea, o un ID de mensaje completo.",
+  findHint: "Parte de un nombre o ID de tarea, una URL o un ARN, o los primeros 8 caracteres del ID de un mensaje.",
   searching: "Buscando…",
   moreFound: "Hay más. Siga escribiendo.",
   nothingFound: "Sin resultados.",

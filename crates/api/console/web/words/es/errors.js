@@ -23,6 +23,11 @@ export default {
     // Queues and messages
     no_queue: "La cola no existe.",
     protected: "Esta cola está protegida.",
+    dead_letter_name: "La cola de fallidos es otra cola, con un nombre de 1 a 80 letras, dígitos, guiones y guiones bajos, que solo termina en .fifo para una cola FIFO.",
+    other_account: "La URL o el ARN debe ser de esta cuenta.",
+    unusable_policy: "La política de acceso de la cola es incorrecta o demasiado larga, así que corríjala primero.",
+    no_destination: "Los mensajes necesitan un destino que exista: otra cola de la misma cuenta y del mismo tipo.",
+    in_flight: "El original está en curso, así que no se puede eliminar.",
     queue_replaced: "La cola se eliminó y se creó de nuevo.",
     queue_type: "Los mensajes solo se mueven entre colas del mismo tipo.",
     name_reserved: "El nombre de una cola eliminada queda reservado durante {max} s.",
@@ -96,11 +101,19 @@ export default {
   // The subject of a dialog has changed.
   changes: {
     nothingDone: "No se hizo nada, porque esto cambió desde que se abrió el diálogo.",
+    notSwitched: "No se hizo nada, porque la página estaba desactualizada.",
     confirmAgain: "Confirme de nuevo para incluirlos.",
     fields: {
       state: "Su estado ahora es «{value}».",
       epoch: "Se repitió.",
       incarnation: "Se eliminó y se creó de nuevo.",
+      message_id: "Es otro mensaje.",
+      max_wait_seconds: "Se editó su espera aceptable.",
+      concurrency: "Se editaron sus límites.",
+      concurrency_per_group: "Se editaron sus límites.",
+      rate: "Se editaron sus límites.",
+      rate_per_group: "Se editaron sus límites.",
+      quarantine_seconds: "Se editaron sus límites.",
       created: "Se eliminó y se creó de nuevo.",
       messages: "Ahora tiene {value} {value|mensaje|mensajes}.",
       waiting: "Ahora tiene {value} {value|mensaje|mensajes} en espera.",
@@ -110,6 +123,8 @@ export default {
       waiting_for: "Ahora espera otra cosa.",
     },
     flags: {
+      "protected.true": "Está protegida.",
+      "protected.false": "Ya no está protegida.",
       "paused.true": "Está en pausa.",
       "paused.false": "Se reanudó.",
       "suspended.true": "Está suspendida.",

@@ -1,0 +1,114 @@
+// The dialogs that send to a queue, protect it, purge it and delete it.
+import { html } from "../../lit/lit-html.js";
+import { go, link, path, read } from "../../page.js";
+import { button, copy } from "../controls.js";
+import { ask } from "../dialog.js";
+import { area, attributeFields, attributesOf, field } from "../forms/fields.js";
+import { say, w, word } from "../words.js";
+
+/** Number of names in one consequence. The others are counted. */
+const NAMES_SHOWN = 10;
+
+/** @type {(queue: { account: string, name: string }) => string} */
+export const queuePath = ({ account, name }) => path`/queues/${account}/${name}`;
+
+/** @type {(post: Post, queue: { account: string, name: string }, action: string, input?: object, expect?: Expected) => Promise<never>} */
+export function sqs(post, { account, name }, action, input, expect) {
+  return post(path`/tenants/${account}/sqs/${action}`, { QueueUrl: `${location.origin}/${account}/${name}`, ...input }, expect);
+}
+
+/** @type {(word: string) => string} */
+const quoted = (word) => (/^[\w./=-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
+
+/** Returns the shell command that sends the same message. @type {(queue: Api.QueueDetails, typed: Values) => string} */
+const command = (queue, typed) => {
+  const attributes = attributesOf(typed);
+  const flags = [["tenant", queue.tenant], ["body", typed.body], ["delay", typed.delay && `${typed.delay}s`], ["group", typed.group], ["dedup", typed.dedup],
+    ...attributes.map(({ name, type, value }) => ["attr", `${name}${type == "String" ? "" : `:${type}`}=${value}`])];
+  return ["holdfast", "send", queue.name, ...flags.flatMap(([flag, value]) => (value ? `--${flag}${value[0] == "-" ? "=" : " "}${quoted(value)}` : []))].join(" ");
+};
+
+/** Returns the attribute fields of a dialog in the format of SendMessage. @type {(typed: Values) => object} */
+export function messageAttributes(typed) {
+  const attributes = attributesOf(typed);
+  if (new Set(attributes.map(({ name }) => name)).size < attributes.length) throw { message: w.sameAttribute };
+  return Object.fromEntries(attributes.map(({ name, type, value }) =>
+    [name, { DataType: type, [type.startsWith("Binary") ? "BinaryValue" : "StringValue"]: value }]));
+}
+
+/** @type {(queue: Api.QueueDetails) => void} */
+export const send = (queue) => {
+  ask({
+    title: say(w.sendTo, queue),
+    expect: { incarnation: queue.incarnation },
+    body: (typed) => html`${area(w.body, "body", "", true)}${attributeFields(typed)}
+      ${queue.type == "fifo" ? html`<div class="row">${field(w.group, "group", { required: true })}
+        ${field(w.deduplicationId, "dedup", { required: queue.attributes.ContentBasedDeduplication != "true" })}</div>` : field(w.delaySeconds, "delay", { max: 900 })}
+      <p>${button(w.copyCommand, () => copy(command(queue, typed)), "act")}</p>`,
+    submit: w.send,
+    run: async (typed, { post }) => {
+      const { MessageId, Duplicate } = await sqs(post, queue, "SendMessage", {
+        MessageBody: typed.body, MessageAttributes: messageAttributes(typed), DelaySeconds: typed.delay ? +typed.delay : undefined,
+        MessageGroupId: typed.group, MessageDeduplicationId: typed.dedup || undefined,
+      });
+      return say(Duplicate ? w.sentDuplicate : w.sentAs, { id: MessageId });
+    },
+  });
+};
+
+/** Opens the dialog that turns a queue's protection on or off. @param {Api.QueueDetails} queue */
+export function switchProtection(queue) {
+  const words = queue.protected ? w.protection.end : w.protection.begin;
+  ask({
+    title: say(words.title, queue),
+    expect: { incarnation: queue.incarnation, protected: queue.protected },
+    body: () => html`<p>${words.hint}</p>`,
+    submit: words.submit,
+    danger: queue.protected,
+    run: async (_, { write }) => {
+      await write("PUT", `${queuePath(queue)}/protection`, { protected: !queue.protected });
+      return say(words.done, queue);
+    },
+  });
+}
+
+/** Words a consequence that affects `total` things, of which `names` are the first. @type {(template: string, list: Api.NameList) => string} */
+function naming(template, { names, total }) {
+  const shown = names.slice(0, NAMES_SHOWN);
+  return total ? say(template, { n: total, names: shown.join(", "), more: total - shown.length || null }) : "";
+}
+
+/** @type {(verb: "purge" | "delete", queue: Api.QueueDetails) => Promise<Consequences>} */
+async function consequencesOf(verb, queue) {
+  /** @type {{ deletion: Api.QueueDeletion }} */
+  const { deletion } = await read(`${queuePath(queue)}?deletion=true`);
+  const jobs = deletion.unfinished_jobs && say(w.queueDeletion.jobs, { n: deletion.unfinished_jobs });
+  if (verb == "purge") return [jobs];
+
+  const subscriptions = deletion.subscriptions.map(({ topic, role }) => `${topic} (${word(w.queueDeletion.roles, role)})`);
+  return [
+    jobs,
+    naming(w.queueDeletion.sources, deletion.dead_letter_sources),
+    naming(w.queueDeletion.subscriptions, { names: subscriptions, total: deletion.subscriptions_total }),
+    naming(w.queueDeletion.schedules, deletion.schedules),
+  ];
+}
+
+/** @type {(verb: "purge" | "delete", queue: Api.QueueDetails) => void} */
+export function destroy(verb, queue) {
+  const { name, incarnation } = queue;
+  const isPurge = verb == "purge";
+  ask({
+    title: ({ messages = queue.messages }) => say(isPurge ? w.purgeQueue : w.deleteQueue, { name, n: messages }),
+    expect: { incarnation, messages: { at_most: queue.messages } },
+    body: () => html`<p>${w.purgeHint}</p>`,
+    consequences: () => consequencesOf(verb, queue),
+    confirm: name,
+    submit: w[verb],
+    run: async (_, { post }) => {
+      await sqs(post, queue, isPurge ? "PurgeQueue" : "DeleteQueue");
+      if (!isPurge) go(link("", []));
+      return say(isPurge ? w.queuePurged : w.queueDeleted, queue);
+    },
+  });
+}
