@@ -1,6 +1,6 @@
 // One search for queues, topics, schedules, jobs and messages.
 import { html } from "../lit/lit-html.js";
-import { link, page, read, withQuery } from "../page.js";
+import { link, read, withQuery } from "../page.js";
 import { open } from "./dialog.js";
 import { reason, say, w } from "./words.js";
 
@@ -16,9 +16,9 @@ const target = ({ type, account, tenant, name, queue, sequence }) => ({
 /** Number of results after which a search does not continue. */
 const RESULTS_MAX = 20;
 
-/** Names the type and the place of a result. Several accounts may use the same name. @param {Api.Found} found */
-function placeOf({ type, queue, tenant, account }) {
-  const owner = tenant ?? (Number(page.session?.tenants.length) > 1 && account);
+/** Names the type and the place of a result. Several accounts may use the same name. @type {(found: Api.Found, results: Api.Found[]) => string} */
+function placeOf({ type, queue, tenant, account }, results) {
+  const owner = tenant ?? (results.some((other) => other.account != account) && account);
   return [w.kinds[type], queue, owner].filter(Boolean).join(" · ");
 }
 
@@ -59,7 +59,7 @@ export const find = () => {
   const show = (results, note) => draw(html`<form class="form" @submit=${(/** @type {Event} */ event) => (event.preventDefault(), dialog.querySelector("a")?.click())}>
     <label>${w.find}<input type="search" maxlength="256" spellcheck="false" @input=${type}></label>
     <ul>${results.map((found) => html`<li><a href=${target(found)}><b>${found.name}</b>
-      <small>${placeOf(found)}</small></a></li>`)}</ul>
+      <small>${placeOf(found, results)}</small></a></li>`)}</ul>
     <p class="faint" aria-live="polite">${note}</p>
   </form>`);
 

@@ -139,7 +139,7 @@ export function messages(queue, data, query, causeTabs) {
 function origin({ source, exists, topics = [], sent_directly }) {
   /** @type {View[]} */
   const parts = topics.map((name) => html`<a href=${link("topics", [page.params[0], name])}>${say(w.fromTopic, { name })}</a>`);
-  if (source) parts.push(html`<a href=${link("queues", page.params, { source })}>${source}</a>${exists ? "" : html` <span class="badge">${w.sourceDeleted}</span>`}`);
+  if (source) parts.push(html`<a href=${link("queues", page.params, { source })}>${source}</a>${exists ? "" : html` <span class="badge">${w.sourceMissing}</span>`}`);
   else if (sent_directly || !topics.length) parts.push(w.sentDirectly);
   return parts.map((part, i) => html`${i ? ", " : ""}${part}`);
 }

@@ -8,7 +8,7 @@ import { jobCounts } from "../parts/jobs/counts.js";
 import { busyWorkers } from "../parts/jobs/workers.js";
 import { linkedMessage, loadMessages, messages, moveAllBack, sourceTable } from "../parts/messages.js";
 import { destroy, send, switchProtection } from "../parts/queues/actions.js";
-import { aside, badges, hasWebhookTrouble, loadWebhook, outlook } from "../parts/queues/facts.js";
+import { aside, badges, hasWebhookTrouble, loadWebhook, outlook, webhookTopic } from "../parts/queues/facts.js";
 import { blockedGroups, heldGroups, loadHeldGroups } from "../parts/queues/groups.js";
 import { changeSettings } from "../parts/queues/settings.js";
 import { count, rate, say, sentence, span, w, word } from "../parts/words.js";
@@ -40,7 +40,10 @@ function story(queue) {
   const { state } = queue.outlook;
   const template = hasWebhookTrouble(queue) ? w.webhookQueue.story : word(w.stories, state);
   const isAtRisk = AT_RISK.includes(state) && queue.first_expires_in_seconds != null;
+  const topic = webhookTopic(queue);
+
   return html`<p class="story">${sentence(template, { ...queue, ...queue.outlook })}
+    ${topic && html`<a href=${link("topics", [page.params[0], topic.name])}>${say(w.fromTopic, topic)}</a>`}
     ${isAtRisk ? html`${sentence(w.expiry, queue)} ${action(w.changeIt, () => changeSettings(queue), "act")}` : ""}</p>`;
 }
 

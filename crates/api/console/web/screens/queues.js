@@ -1,5 +1,5 @@
 import { html } from "../lit/lit-html.js";
-import { link, page } from "../page.js";
+import { link } from "../page.js";
 import { newKey } from "../parts/access-keys.js";
 import { spark } from "../parts/chart.js";
 import { action, button, chip, empty, narrow, pager, search, section, sums, tabs } from "../parts/controls.js";
@@ -16,10 +16,9 @@ const PAGE = 50;
 /** @type {(queue: Api.Queue) => string} */
 const linkTo = (queue) => link("queues", [queue.tenant ?? queue.account, queue.name]);
 
-/** @param {Api.Queue} queue */
-function nameCell(queue) {
-  // Several accounts may have a queue of the same name.
-  const owner = Number(page.session?.tenants.length) > 1 ? queue.tenant ?? queue.account : "";
+/** Renders the name of one of the listed queues. Several accounts may use the same name. @type {(queue: Api.Queue, queues: Api.Queue[]) => View} */
+function nameCell(queue, queues) {
+  const owner = queues.some(({ account }) => account != queue.account) ? queue.tenant ?? queue.account : "";
   const kinds = [queue.is_dead_letter_queue && w.kinds.deadLetters, queue.jobs && w.kinds.jobs, queue.subscriber && w.kinds[queue.subscriber]];
   return html`<a href=${linkTo(queue)}>${queue.name}</a><small>${[owner || queue.tenant, ...kinds].filter(Boolean).join(" · ")}</small> ${badges(queue)}
     <span class="narrow faint">${owner}</span><span class="narrow">${outlook(queue)}</span>`;
@@ -34,7 +33,7 @@ const quarantinedColumn = () => [w.jobStates.quarantined, ({ account, tenant, na
 
 /** @type {(queues: Api.Queue[]) => Column<Api.Queue>[]} */
 const columns = (queues) => [
-  [w.queue, nameCell, "wrap", "name"],
+  [w.queue, (queue) => nameCell(queue, queues), "wrap", "name"],
   [w.lastHour, (queue) => spark(queue.history?.visible ?? [], "visible", 60 * Number(queue.deleted_per_second)), "w2"],
   [w.visible, (queue) => count(queue.visible), "n", "visible"],
   [w.inFlight, (queue) => count(queue.in_flight), "n w3", "in_flight"],

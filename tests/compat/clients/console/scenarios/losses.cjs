@@ -105,7 +105,7 @@ visit("the queue of a failing webhook shows that state, with its URL and its top
   await page.rows("Queues").filter({ hasText: "webhook failing" }).getByRole("link").click();
   await page.sees("The webhook is not getting its messages. 1 message waiting.");
   await page.sees(url, page.locator("main > .addresses"));
-  await page.role("link", "alerts", page.role("region", "Settings")).waitFor();
+  await page.role("link", "Topic alerts").waitFor();
 });
 
 visit("deleting a queue names its schedules, before and afterwards", async (page) => {

@@ -26,14 +26,17 @@ export function ownDeadLetters({ account, tenant, name, dead_letter_queue, dead_
   return html`<a href=${link("queues", [tenant ?? account, `${dead_letter_queue}`], { source: name, state: "any" })}>${count(dead_letters)}</a>`;
 }
 
-/** Loads the subscription of a webhook's queue. @type {(get: Get, queue: Api.QueueDetails, maxAge?: number) => Promise<Api.Subscription | undefined>} */
-export async function loadWebhook(get, { account, name, subscriber, topics }, max_age) {
-  const topic = topics.find(({ dead_letters }) => !dead_letters);
-  if (subscriber != "webhook" || !topic) return undefined;
+/** Returns the topic of a webhook's queue. @param {Api.QueueDetails} queue */
+export const webhookTopic = ({ subscriber, topics }) => (subscriber == "webhook" ? topics.find(({ dead_letters }) => !dead_letters) : undefined);
 
-  const request = /** @type {Promise<Api.SubscriptionList>} */ (get(path`/topics/${account}/${topic.name}/subscriptions`, { max_age }));
+/** Loads the subscription of a webhook's queue. @type {(get: Get, queue: Api.QueueDetails, maxAge?: number) => Promise<Api.Subscription | undefined>} */
+export async function loadWebhook(get, queue, max_age) {
+  const topic = webhookTopic(queue);
+  if (!topic) return undefined;
+
+  const request = /** @type {Promise<Api.SubscriptionList>} */ (get(path`/topics/${queue.account}/${topic.name}/subscriptions`, { max_age }));
   const list = await request.catch(unlessMissing);
-  return list?.subscriptions.find(({ type, queue }) => type == "webhook" && queue == name);
+  return list?.subscriptions.find((subscription) => subscription.type == "webhook" && subscription.queue == queue.name);
 }
 
 /** @type {(attributes: Values) => [View, View][]} */

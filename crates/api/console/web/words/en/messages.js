@@ -89,7 +89,7 @@ export default {
     inbox_unread: "Unread by its job",
   },
   sentDuplicate: "Duplicate of an earlier message, so it was not stored again. Message ID: {id}",
-  sourceDeleted: "deleted",
+  sourceMissing: "does not exist",
   disposal: {
     moved: "Moved {done} of {total}.",
     deleted: "Deleted {done} of {total}.",

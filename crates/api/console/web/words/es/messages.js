@@ -90,7 +90,7 @@ export default {
     inbox_unread: "No leído por su tarea",
   },
   sentDuplicate: "Es un duplicado de un mensaje anterior, así que no se guardó de nuevo. ID del mensaje: {id}",
-  sourceDeleted: "eliminada",
+  sourceMissing: "no existe",
   disposal: {
     moved: "Movidos: {done} de {total}.",
     deleted: "Eliminados: {done} de {total}.",

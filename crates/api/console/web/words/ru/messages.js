@@ -90,7 +90,7 @@ export default {
     inbox_unread: "Не прочитано задачей",
   },
   sentDuplicate: "Это дубликат прежнего сообщения, поэтому он не сохранён. ID сообщения: {id}",
-  sourceDeleted: "удалена",
+  sourceMissing: "не существует",
   disposal: {
     moved: "Перенесено {done} из {total}.",
     deleted: "Удалено {done} из {total}.",
