@@ -97,32 +97,13 @@ declare global {
   /** The number of a queue's jobs that an action affects. Without `queue`, the count covers the whole account. */
   type AffectedQueue = { account: string; tenant?: string | null; queue?: string | null; count: number };
 
-  /** A part of a job, a group of its children, or its current wait. */
-  interface PartRow extends Relative {
-    type: string;
-    name: string;
-    state: string;
-    output_bytes?: number | null;
-    failure: Failed;
-    /** Start and end in milliseconds since 1970. `to` is infinite until the part ends. */
-    from: number;
-    to: number;
-    /** Whether only the end time is known. */
-    isUntimed?: boolean;
-    /** The number of parts in the row. `done` and `failed` count the parts that succeeded and failed. */
-    total: number;
-    done: number;
-    failed?: number;
-    /** The number of failed attempts of an unfinished step. */
-    attempts?: number;
-  }
-
   /** The most recently loaded parts of a job. `rows` is undefined until the first load finishes. */
   interface JobParts {
     subject?: string;
     version?: string;
-    rows?: PartRow[];
+    rows?: Api.WorkflowRow[];
     failed: Api.Part[];
+    unread: Api.Part[];
     failure?: Failure;
     isReading?: boolean;
     /** The earliest time of the next load. */

@@ -1,14 +1,14 @@
 import { html } from "../lit/lit-html.js";
-import { link, may, page, path } from "../page.js";
-import { action, chip, empty, flagged, narrow, pager, search, section, tabs } from "../parts/controls.js";
-import { ask } from "../parts/dialog.js";
-import { bulkActions, replayGroup, watchedOperations } from "../parts/jobs/bulk.js";
+import { link, may, page } from "../page.js";
+import { action, chip, empty, narrow, pager, search, section, tabs } from "../parts/controls.js";
+import { bulkActions, watchedOperations } from "../parts/jobs/bulk.js";
 import { newJob } from "../parts/jobs/forms.js";
-import { errorOf, excerptsOf, failureOf, jobState, kindOf, runningSeconds, summaryOf, waitOf } from "../parts/jobs/summary.js";
+import { quarantineSection } from "../parts/jobs/quarantine.js";
+import { accountOf, cautionsOf, errorOf, excerptsOf, failureOf, jobState, needsAccounts, runningSeconds, summaryOf, waitOf } from "../parts/jobs/summary.js";
 import { isRevealed, revealToggle } from "../parts/reveal.js";
 import { selection } from "../parts/selection.js";
-import { table, unseen } from "../parts/table.js";
-import { count, say, span, text, w, word } from "../parts/words.js";
+import { table } from "../parts/table.js";
+import { say, span, text, w, word } from "../parts/words.js";
 import { operationTable } from "./activity.js";
 
 /** @type {Api.JobState[]} */
@@ -19,8 +19,8 @@ const COSTLY_MILLIS = 10_000;
 /** A page of jobs. `total` counts the unfinished matches on all pages, if that is known. @typedef {Api.JobList & { total?: number }} Listed */
 
 /** @param {Values} query */
-function filterOf({ tenant, queue, state, wait, kind, group, reason, payload_version, text, input }) {
-  return { tenant, queue, state, wait, kind, group, reason, payload_version, text, input };
+function filterOf({ tenant, queue, state, wait, kind, group, schedule, unread, reason, payload_version, text, input }) {
+  return { tenant, queue, state, wait, kind, group, schedule, unread, reason, payload_version, text: text?.trim(), input };
 }
 
 /**
@@ -60,33 +60,10 @@ async function loadList(get, query, max_age) {
 
   const states = UNFINISHED.filter((state) => !filter.state || state == filter.state);
   const total = states.reduce((sum, state) => sum + list.counts[state], 0);
-  if (!total || !(filter.wait || filter.kind || filter.group || filter.reason || filter.payload_version || filter.text)) return { ...list, total };
+  const isNarrowed = Object.values({ ...filter, tenant: "", queue: "", state: "" }).some(Boolean);
+  if (!total || !isNarrowed) return { ...list, total };
   const matches = /** @type {Api.JobMatches} */ (await getCostly("/job-matches", filter));
   return { ...list, total: matches.count };
-}
-
-/** @param {Api.QuarantineGroup} group */
-function groupTools(group) {
-  const { account, tenant, queue, kind, payload_version, replaying } = group;
-  const members = link("jobs", [], { tenant: tenant ?? account, queue, state: "quarantined", reason: errorOf(group), kind, payload_version });
-  const stop = () => ask({ title: `${w.stopReplay}: ${queue}`, expect: "selection", submit: w.stop, run: (_, { write }) => write("DELETE", path`/tenants/${account}/quarantine/${queue}/replay`) });
-  const replay = replaying
-    ? html`${say(w.progress, { done: replaying.replayed, total: replaying.to_replay })} ${action(w.stop, stop, "act")}`
-    : group.replay && action(`${w.replay}…`, () => replayGroup(group), "act");
-  return html`<span class="row tools"><a class="act" href=${members}>${w.look}</a>${replay}</span>`;
-}
-
-/** @param {Api.QuarantineGroup[]} groups */
-function groupTable(groups) {
-  return table(w.quarantined, groups, [
-    [w.error, (group) => html`${flagged("warning", errorOf(group) ?? "–")}
-      <span class="narrow soft">${group.kind ? `${kindOf(group)} · ` : ""}${group.queue}</span>`, "wrap"],
-    [w.kind, kindOf, "wrap w3"],
-    [w.queue, (group) => group.queue, "wrap w3"],
-    [w.tabs.jobs, (group) => count(group.count), "n"],
-    [w.oldest, (group) => span(group.since_seconds), "n w3"],
-    [unseen(w.actions), groupTools],
-  ]);
 }
 
 /** @type {() => Column<Api.JobRow>[]} */
@@ -101,22 +78,30 @@ const runningColumns = () => [
   [w.runningFor, (job) => span(runningSeconds(job)), "n"],
 ];
 
+/** @type {(job: Api.JobRow, hasAccount: boolean) => View} */
+function jobCell(job, hasAccount) {
+  const cautions = cautionsOf(job);
+  return html`<a class="mono" href=${link("jobs", [accountOf(job), job.queue, job.id])}>${job.id}</a>${cautions && html`<p class="warning">${cautions}</p>`}
+    <span class="compact soft">${hasAccount ? `${accountOf(job)} · ` : ""}${summaryOf(job)}</span>`;
+}
+
 /** @type {(list: Listed, query: Values) => View} */
 function jobTable(list, query) {
   /** @type {(label: string | null | undefined, more: Query) => View} */
-  const only = (label, more) => (label ? html`<a class="plain" href=${link("jobs", [], { ...query, after: "", ...more })}>${label}</a>` : "–");
+  const only = (label, more) => (label ? html`<a class="plain" href=${link("jobs", [], { ...query, after: "", after_quarantine: "", ...more })}>${label}</a>` : "–");
   const key = (/** @type {Api.JobRow} */ job) => `${job.account}/${job.queue}/${job.id}`;
+
+  const hasAccounts = needsAccounts(list.jobs);
 
   /** @type {Column<Api.JobRow>[]} */
   const groupColumns = list.jobs.some((job) => job.group) ? [[w.group, ({ group }) => only(group, { group }), "wrap w2"]] : [];
 
   /** @type {Column<Api.JobRow>[]} */
   const columns = [
-    [w.job, (job) => html`<a class="mono" href=${link("jobs", [job.tenant ?? job.account, job.queue, job.id])}>${job.id}</a>
-      <span class="compact soft">${summaryOf(job)}</span>`, "wrap"],
+    [w.job, (job) => jobCell(job, hasAccounts), "wrap"],
     [w.kind, ({ kind }) => only(kind, { kind }), "w2"],
     ...groupColumns,
-    [w.queue, ({ account, tenant, queue }) => only(queue, { tenant: tenant ?? account, queue }), "w2"],
+    [w.queue, (job) => html`${only(job.queue, { tenant: accountOf(job), queue: job.queue })}${hasAccounts ? html` <small>${accountOf(job)}</small>` : ""}`, "w2"],
     ...(query.state == "running" ? runningColumns() : stateColumns()),
     [w.attempt, (job) => say(w.progress, { done: job.attempt, total: job.max_attempts }), "n w3"],
     [w.age, (job) => span(job.age_seconds), "n w3"],
@@ -139,8 +124,20 @@ function jobTable(list, query) {
 function searchOnEnter(label, key, query) {
   const apply = (/** @type {On<HTMLInputElement>} */ { currentTarget }) => narrow({ [key]: currentTarget.value });
   const reset = (/** @type {On<HTMLInputElement>} */ event) => event.currentTarget.value || apply(event);
-  return html`<input type="search" aria-label=${label} placeholder=${`${label} (Enter)`} maxlength="128" spellcheck="false"
+  return html`<input type="search" aria-label=${label} placeholder=${`${label} (Enter)`} maxlength="1024" spellcheck="false"
     .value=${query[key] ?? ""} @change=${apply} @input=${reset}>`;
+}
+
+/** @param {Values} query */
+function filterChips(query) {
+  const { wait, payload_version, schedule, unread } = query;
+  return [
+    ...["tenant", "queue", "kind", "reason"].map((key) => chip(key, query[key])),
+    chip("wait", wait && word(w.waitReasons, wait)),
+    chip("payload_version", payload_version && `${w.payloadVersion} ${payload_version}`),
+    chip("schedule", schedule && `${w.schedule} ${schedule}`),
+    chip("unread", unread && w.unreadMessages),
+  ];
 }
 
 /** @type {(list: Listed, query: Values) => View} */
@@ -158,25 +155,25 @@ export const jobs = {
   tab: "jobs",
   load: (get, query, max_age) => ({
     list: loadList(get, query, max_age),
-    quarantine: get("/quarantine", { tenant: query.tenant, queue: query.queue, max_age }),
+    quarantine: get("/quarantine", { tenant: query.tenant, queue: query.queue, after: query.after_quarantine, max_age }),
     running: get("/operations", { tenant: query.tenant, max_age }),
   }),
   view({ list, quarantine, running }, query) {
     const operations = watchedOperations(running.operations);
     const states = /** @type {Api.JobState[]} */ (Object.keys(w.jobStates));
     const choices = states.map((state) => /** @type {Choice} */ ([state, w.jobStates[state], list.counts[state]]));
-    const chips = ["tenant", "queue", "kind", "reason"].map((key) => chip(key, query[key]));
+    // The quarantine cannot be filtered by these, so its groups would include other jobs.
+    const showsQuarantine = !(query.schedule || query.group || query.unread);
     return html`<div class="row head"><h1>${w.tabs.jobs}</h1><div class="row end">
         <a class="button" href=${link("schedules", [], { tenant: query.tenant, queue: query.queue })}>${w.schedules}</a>
         ${action(w.newJob, () => newJob(query))}</div></div>
       ${operations.length ? section(w.operations, operationTable(operations)) : ""}
-      ${quarantine.groups.length ? section(w.quarantined, groupTable(quarantine.groups)) : ""}
+      ${showsQuarantine ? quarantineSection(quarantine) : ""}
       <section aria-label=${w.tabs.jobs}>
         <div class="row bar">${tabs(w.state, "state", [["", w.all], ...choices])}
           <div class="row">${search(w.jobId)}${searchOnEnter(w.group, "group", query)}
             ${page.session?.reads_bodies ? searchOnEnter(w.searchInputs, "input", query) : ""}${revealToggle(w.showInputs, w.hideInputs)}</div></div>
-        <div class="row">${chips}${chip("wait", query.wait && word(w.waitReasons, query.wait))}
-          ${chip("payload_version", query.payload_version && `${w.payloadVersion} ${query.payload_version}`)}</div>
+        <div class="row">${filterChips(query)}</div>
         ${results(list, query)}</section>`;
   },
 };

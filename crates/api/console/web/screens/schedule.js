@@ -2,11 +2,11 @@ import { html } from "../lit/lit-html.js";
 import { go, link, page, path } from "../page.js";
 import { facts, flagged, heading, section } from "../parts/controls.js";
 import { copyable, loadWithContents, onRequest } from "../parts/jobs/contents.js";
-import { scheduleActions } from "../parts/jobs/schedule-forms.js";
-import { kindOf } from "../parts/jobs/summary.js";
+import { ruleOf, scheduleActions } from "../parts/jobs/schedule-forms.js";
+import { accountOf, kindOf } from "../parts/jobs/summary.js";
 import { table } from "../parts/table.js";
 import { count, language, period, text, time, w, word } from "../parts/words.js";
-import { cronWarning, lastResult, overdueRun, ruleOf, RUN_STYLE } from "./schedules.js";
+import { cronWarning, lastResult, overdueRun, RUN_STYLE } from "./schedules.js";
 
 /** @type {(at: string, timeZone: string) => string} */
 function inZone(at, timeZone) {
@@ -36,7 +36,7 @@ function contentsOf({ input, metadata, unique_key }) {
 /** @param {Api.ScheduleDetail} schedule */
 function settingsOf(schedule) {
   const { queue, name } = schedule;
-  const tenant = schedule.tenant ?? schedule.account;
+  const tenant = accountOf(schedule);
   return facts([
     [w.queue, html`<a href=${link("queues", [tenant, queue])}>${queue}</a>`],
     [w.account, tenant],
@@ -48,7 +48,7 @@ function settingsOf(schedule) {
     [w.missedRuns, word(w.missedChoices, schedule.missed)],
     [w.overlappingRuns, word(w.overlapChoices, schedule.overlap)],
     [w.skippedRuns, count(schedule.skipped)],
-    [w.tabs.jobs, html`<a href=${link("jobs", [], { tenant, queue, text: `${name}-` })}>${w.look}</a>`],
+    [w.tabs.jobs, html`<a href=${link("jobs", [], { tenant, queue, schedule: name })}>${w.look}</a>`],
   ]);
 }
 

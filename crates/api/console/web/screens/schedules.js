@@ -1,18 +1,13 @@
 import { html } from "../lit/lit-html.js";
 import { link, page } from "../page.js";
 import { action, chip, empty, flagged, heading, pager, search } from "../parts/controls.js";
-import { newSchedule, scheduleActions } from "../parts/jobs/schedule-forms.js";
-import { jobState } from "../parts/jobs/summary.js";
+import { newSchedule, ruleOf, scheduleActions } from "../parts/jobs/schedule-forms.js";
+import { accountOf, jobState } from "../parts/jobs/summary.js";
 import { table, unseen } from "../parts/table.js";
-import { period, say, time, w } from "../parts/words.js";
+import { say, time, w } from "../parts/words.js";
 
 /** The format of run times. It includes the time zone, which may differ from the schedule's. @type {Intl.DateTimeFormatOptions} */
 export const RUN_STYLE = { year: "numeric", month: "short", day: "numeric", hour: "2-digit", minute: "2-digit", second: "2-digit", timeZoneName: "short" };
-
-/** @param {Api.ScheduleRow} schedule */
-export function ruleOf({ cron, timezone, every_seconds }) {
-  return cron ? html`<span class="mono">${cron}</span> <span class="soft">(${timezone})</span>` : say(w.every, { period: period(every_seconds) });
-}
 
 /** @param {Api.ScheduleRow} schedule */
 export function lastResult({ account, tenant, queue, last }) {
@@ -43,9 +38,9 @@ function nextRun({ paused, next, overdue }) {
 
 /** @param {Api.ScheduleRow} schedule */
 function nameCell(schedule) {
-  const { account, tenant, queue, name } = schedule;
-  return html`<a href=${link("schedules", [tenant ?? account, queue, name])}>${name}</a>${cronWarning(schedule)}
-    <div class="narrow soft"><p>${queue} · ${ruleOf(schedule)}</p><p>${w.nextRun}: ${nextRun(schedule)}</p>
+  const { queue, name } = schedule;
+  return html`<a href=${link("schedules", [accountOf(schedule), queue, name])}>${name}</a>${cronWarning(schedule)}
+    <div class="narrow soft"><p>${queue} · ${accountOf(schedule)} · ${ruleOf(schedule)}</p><p>${w.nextRun}: ${nextRun(schedule)}</p>
       <p>${w.lastRun}: ${schedule.last?.state ? jobState(schedule.last.state) : "–"}</p></div>`;
 }
 
@@ -63,8 +58,8 @@ function results(list, query) {
 
   return html`${table(w.schedules, list.schedules, [
     [w.name, nameCell, "wrap"],
-    [w.queue, (row) => html`<a class="plain" href=${link("queues", [row.tenant ?? row.account, row.queue])}>${row.queue}</a>
-      <small>${row.tenant ?? row.account}</small>`, "wrap w3"],
+    [w.queue, (row) => html`<a class="plain" href=${link("queues", [accountOf(row), row.queue])}>${row.queue}</a>
+      <small>${accountOf(row)}</small>`, "wrap w3"],
     [w.repeats, ruleOf, "wrap w2"],
     [w.nextRun, nextRun, "wrap w3"],
     [w.lastRun, lastResult, "wrap w3"],

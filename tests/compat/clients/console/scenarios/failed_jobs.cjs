@@ -108,6 +108,7 @@ visit("four actions show why a job failed, and the error follows the job", async
   assert.equal((await countsOf("mail")).waiting, 1);
   await page.push("Cancel…");
   await page.submit("Cancel job");
+  await page.sees("The job is now cancelled.", page.locator("footer"));
   await page.sees("The input was deleted");
 });
 
@@ -175,10 +176,60 @@ visit("an action on all matches shows progress, can be stopped, and spares later
   assert.deepEqual([cancelled, queued + waiting], [120, 3]);
 });
 
+visit("an action on chosen jobs reports a requested cancellation, and skips a job that has changed", async (page) => {
+  await submit(shop, "hung", "hung", 1, {});
+  await shop.rest("POST", "/claims/hung", { lease_seconds: 3600 });
+  await submit(shop, "hung", "late", 1, { delay_seconds: 86400 });
+  await submit(media, "hung", "hung", 1, {});
+  await page.open("/jobs?queue=hung");
+  const rowOf = (account) => page.rows("Jobs").filter({ hasText: "hung-0" }).filter({ hasText: account.id });
+  await page.sees("queued", rowOf(media));
+
+  await rowOf(shop).getByRole("checkbox").check();
+  await page.role("checkbox", "Select late-0").check();
+  await page.push("Cancel…");
+  await page.dialog.waitFor();
+  await shop.rest("POST", "/jobs/hung/late-0/run", {});
+  await shop.rest("POST", "/claims/hung", { lease_seconds: 3600 });
+  await page.submit("Cancel 2 jobs");
+  await page.sees("Cancellation requested for 1 job. Skipped: changed in the meantime (1).", page.locator("footer"));
+  await page.sees("cancellation requested", rowOf(shop));
+});
+
+visit("quarantine groups have pages, and only the replayed group shows its replay", async (page) => {
+  const account = api.account("200000000003");
+  await submit(account, "many", "big", 60, {});
+  await submit(account, "many", "small", 21, {});
+  await failAll(account, "many", ({ id }) => ({ class: "permanent", code: id.startsWith("big") ? "Big" : id }));
+  await page.open(`/jobs?tenant=${account.id}`);
+  const quarantine = page.role("region", "Quarantined, by error");
+  const groups = page.rows("Quarantined, by error");
+  await page.sees("20 of 22", quarantine);
+  await page.push("Next page", quarantine);
+  await eventually(() => groups.count(), 2);
+  await page.push("Replay…", groups.last());
+  await page.submit("Replay 1 job");
+  await page.sees("Replayed 1 of 1.", page.locator("footer"));
+  await page.push("First page", quarantine);
+
+  await page.push("Replay…", groups.filter({ hasText: "Big" }));
+  await page.field("Rate limit (per second)").fill("1");
+  await page.submit("Replay 60 jobs");
+  await page.sees("Another replay runs", groups.last());
+  assert.deepEqual(await groups.getByRole("button").allInnerTexts(), ["Stop"]);
+  await assertGoodOnAPhone(page);
+  await page.push("Stop", quarantine);
+  await page.submit("Stop");
+  await page.sees(/The replay was stopped. Replayed \d+ of 60./, page.locator("footer"));
+
+  await account.sqs("DeleteQueue", { QueueUrl: "many" });
+});
+
 visit("a new job keeps its input exact, and is found by it", async (page) => {
   await submit(shop, "invoices", "invoice", 3, { body: "{}" });
-  await page.open(`/jobs?tenant=${shop.id}&queue=invoices`);
+  await page.open(`/jobs?tenant=${shop.id}`);
   await page.push("New job");
+  await page.field("Queue").fill(` ${shop.arn("invoices")} `);
   await page.field("Job ID").fill("by-hand");
   await page.field("Input").fill(`{"order": ${LONG}, "note": "<b>a&b</b>"}`);
   await assertGoodDialog(page);

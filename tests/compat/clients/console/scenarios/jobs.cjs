@@ -69,6 +69,10 @@ visit("a quarantined job shows its input and error as text, and is replayed alon
   await page.field("Job ID").fill("copy");
   await page.submit("Submit");
   await page.role("heading", "copy").waitFor();
+  await page.push("Submit a copy…");
+  await page.field("Job ID").fill("copy");
+  await page.submit("Submit");
+  await page.sees("copy already exists, with the state “queued”", page.locator("footer"));
   assert.equal((await api.call("GET", "/jobs/shop/odd/copy?reveal=true")).revealed.input, input);
 
   await page.go("/jobs");
@@ -98,7 +102,14 @@ visit("a delayed job is run now, and shows its timeout, progress, unique key and
   await shop.rest("POST", "/jobs/later/a/succeed", { lease, output: { rows: 42 } });
   await page.refresh();
   await page.sees("11 B", facts);
-  await page.sees('"rows": 42');
+  await page.push("Show output");
+  await page.sees('"rows": 42', page.dialog);
+  await page.submit("Close");
+
+  await page.push("Submit a copy…");
+  await page.field("Input").fill('{"rows":');
+  await page.push("Submit", page.dialog);
+  await page.sees("not valid JSON", page.dialog.getByRole("alert"));
 });
 
 visit("a job shows its group, expiry and failure hook, and a bulk action stays within the group", async (page) => {
@@ -110,7 +121,7 @@ visit("a job shows its group, expiry and failure hook, and a bulk action stays w
   await shop.rest("POST", "/jobs/shared/first/fail", { lease: await claim(), class: "permanent", code: "Gone" });
 
   await page.open("/jobs/shop/shared/first");
-  await page.sees("Waiting for a worker to run its failure hook.");
+  await page.sees(/Waiting for a worker to run its failure hook.*After the hook, it will be quarantined/s);
   await page.sees("Expires", page.role("region", "Job"));
   await shop.rest("POST", "/jobs/shared/first/succeed", { lease: await claim() });
   await page.refresh();
@@ -172,7 +183,7 @@ visit("a queue's limits are changed, and its schedules made, paused, run and del
   await page.sees(/Jan 1, \d{4}/, row);
   await page.push("New schedule");
   await create("@daily");
-  await page.sees("This name is already in use.", page.dialog);
+  await page.sees("A schedule of this name already exists.", page.dialog);
   await page.submit("Cancel");
   await page.push("Pause", row);
   await page.sees("Paused", row);
@@ -187,7 +198,7 @@ visit("a queue's limits are changed, and its schedules made, paused, run and del
   await page.field("Type yearly to confirm").fill("yearly");
   await page.submit("Delete");
   await page.sees("No schedules yet");
-}, { failing: /400|404/ });
+}, { failing: /400|404|412/ });
 
 visit("a stored schedule with misleading times shows the right spellings", async (page) => {
   await shop.sqs("CreateQueue", { QueueName: "sundays" });

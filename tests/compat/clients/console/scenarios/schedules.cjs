@@ -64,4 +64,36 @@ visit("a schedule is found, shows its input, last result and zones, and is edite
   await page.field("Input").fill('{"id":98765432109876543210987}');
   await page.submit("Save");
   for (const text of ["every 1 min 30 s", "7 min", '"id": 98765432109876543210987']) await page.sees(text);
-}, { timezoneId: "UTC" });
+
+  await page.push("Edit…");
+  await page.field("Kind").fill("mine");
+  await api.call("PATCH", address, { kind: "theirs" });
+  await page.push("Save", page.dialog);
+  await page.sees("The kind of its jobs was edited.", page.dialog.getByRole("alert"));
+}, { timezoneId: "UTC", failing: /412/ });
+
+visit("a schedule runs once although the response is lost, and lists only its own jobs", async (page) => {
+  await shop.sqs("CreateQueue", { QueueName: "stock" });
+  await shop.rest("PUT", "/schedules/stock/eu-count", { cron: "@yearly" });
+  await shop.rest("POST", "/schedules/stock/eu-count/run", {});
+  await page.open(`/schedules?tenant=${shop.id}`);
+  await page.push("New schedule");
+  await page.field("Name").fill("count");
+  await page.field("Queue").fill(`${api.sqsUrl}/${shop.id}/stock`);
+  await page.field("Cron").fill("@yearly");
+  await page.submit("Create");
+  await page.role("link", "count").click();
+  await page.role("heading", "count").waitFor();
+
+  await page.route(/\/run$/, (route) => route.fetch().then(() => route.abort()), { times: 1 });
+  await page.push("Run now…");
+  await page.push("Run now", page.dialog);
+  await page.sees("may have succeeded", page.dialog);
+  await page.submit("Run now");
+  await page.sees("Job submitted.", page.locator("footer"));
+
+  await page.role("link", "count").click();
+  await page.role("link", "View").click();
+  await page.role("button", "Remove the filter Schedule count").waitFor();
+  assert.equal(await page.rows("Jobs").count(), 1);
+}, { failing: /ERR_FAILED/ });

@@ -15,7 +15,7 @@ const stateOf = async (job) => (await shop.rest("GET", `/jobs/${job}`)).state;
 /** Signs in, and returns the addresses of the page's requests for parts. */
 async function enter(page, path, token = api.token) {
   const asked = [];
-  page.on("request", (request) => request.url().includes("/parts?") && asked.push(request.url()));
+  page.on("request", (request) => /\/(parts|rows)\?/.test(request.url()) && asked.push(request.url()));
   await page.open(path);
   await page.signIn(token);
   await page.role("table", "Timeline").waitFor();
@@ -49,8 +49,8 @@ visit("a viewer sees the parts, but no action, output or error text", async (pag
   await page.sees(/Waiting for the signal “approved” until \w+ \d+, \d{4}/);
   const rows = page.rows("Workflow");
   await eventually(() => rows.count(), 5);
-  assert.match((await rows.allInnerTexts()).join("|"), /__proto__ step.*succeeded.*constructor timer.*fired.*resize children.*1 of 3, 2 failed.*approved signal.*waiting/s);
-  assert.match(await page.role("table", "Timeline").innerText(), /Wait started: children.*Wait ended: children.*Wait started: signal, up to 1 h/s);
+  assert.match((await rows.allInnerTexts()).join("|"), /__proto__ step.*succeeded.*constructor sleep.*elapsed.*resize children.*1 of 3, 2 failed.*approved signal.*waiting/s);
+  assert.match(await page.role("table", "Timeline").innerText(), /Wait started: children.*Wait ended · children: received.*Wait started: signal, up to 1 h/s);
   await page.sees(/Succeeded 1\s*Quarantined 2/, page.role("region", "Children"));
   assert.deepEqual(await page.main.getByRole("button").allInnerTexts(), ["Copy link"]);
   await page.go("/queues/shop/albums");
@@ -98,7 +98,7 @@ visit("a signal is checked, sent with its long number, and not changed afterward
   await assertGoodDialog(page);
   await page.field("Value (JSON)").fill("12345678901234567890123");
   await page.role("button", "Send signal", page.dialog).press("Enter");
-  await page.sees("Wait ended: signal");
+  await page.sees("Wait ended · signal: received");
   await page.role("button", "Output of approved").press("Enter");
   assert.equal(await page.dialog.locator("pre").innerText(), "12345678901234567890123");
   await page.keyboard.press("Escape");
@@ -131,7 +131,7 @@ visit("failed children are replayed and then their parent, which keeps its parts
   await fail();
   await page.refresh();
   await page.push("Replay…");
-  await page.dialog.getByLabel("Start afresh").check();
+  await page.field("Finished steps").selectOption("Start afresh");
   await page.sees(/photos\s*shop\s*2/, page.role("table", "Affected queues"));
   await page.submit("Replay job");
   await page.role("region", "Workflow").waitFor({ state: "hidden" });
@@ -151,7 +151,7 @@ visit("children that fill more than a page are one row, and are not read again w
   await page.role("link", "album-7").click();
   await page.role("table", "Workflow").waitFor();
   await refreshed(page);
-  assert.equal(asked.length, 2);
+  assert.equal(asked.length, 1);
 }, { failing });
 
 visit("a failed step and every wait are shown, and a corrected input names what it drops", async (page) => {
@@ -165,7 +165,7 @@ visit("a failed step and every wait are shown, and a corrected input names what 
   const waits = /Sleeping on the timer “rest” until \w+ \d+, \d{4}.*Waiting for the signal “approved” until \w+ \d+, \d{4}/s;
   await enter(page, "/jobs/shop/orders/order-1");
   await page.sees(waits);
-  await page.sees(/ship step.*failed.*no_truck.*rest timer.*day-2 signal/s, page.role("table", "Workflow"));
+  await page.sees(/ship step.*failed.*no_truck.*rest sleep.*day-2 signal/s, page.role("table", "Workflow"));
   await page.go("/jobs?tenant=shop&queue=orders");
   await page.sees(/sleep rest for (1 h|5\d min); signal approved/, page.role("table", "Jobs"));
   await assertAccessible(page);
@@ -175,13 +175,13 @@ visit("a failed step and every wait are shown, and a corrected input names what 
     await (await orders.claim("worker-1"))("fail", { class: "permanent", code: "bad_postcode" });
     await page.refresh();
     await page.push("Edit and replay…");
-    await page.sees("Steps then run again under new idempotency keys", page.dialog);
     await page.field("Input").fill(input);
+    await page.sees("Steps then run again under new idempotency keys", page.dialog);
   };
   await page.role("link", "order-1").click();
   await correct("1");
   await assertGoodDialog(page);
-  await page.dialog.getByLabel("Keep steps").check();
+  await page.field("Finished steps").selectOption("Keep steps");
   await page.submit("Replay job");
   assert.equal((await shop.rest("GET", "/jobs/orders/order-1")).parts, 3);
   await correct("2");
@@ -200,7 +200,7 @@ visit("a replay of failed children leaves those that their parent has gone on wi
   await page.push("Replay failed children…");
   await page.sees("gone on without them, are skipped", page.dialog);
   await page.submit("Replay 1 job");
-  await page.sees("Replayed 0 of 1.", page.locator("body"));
+  await page.sees("Replayed 0 of 1. Skipped: no longer wanted by its parent (1).", page.locator("body"));
   assert.equal(await stateOf("parcels/ship-0"), "quarantined");
 }, { failing });
 
@@ -222,4 +222,52 @@ visit("the step that used up the attempts is a failed row, a child shows its own
   await page.sees("export · checkouts · CardError in step charge", page.dialog);
   await page.sees(/receipts\s*shop\s*1/, page.role("table", "Affected queues"));
   await assertGoodDialog(page);
+}, { failing });
+
+visit("running a workflow names the wait that ends, and is rejected once the workflow waits for something else", async (page) => {
+  await shop.sqs("CreateQueue", { QueueName: "chats" });
+  const chats = calls(shop, "chats");
+  await chats.submit("chat-1");
+  await (await chats.claim("worker-1"))("wait", { name: "nap", for: "time", seconds: 3600 });
+  await enter(page, "/jobs/shop/chats/chat-1");
+  await page.push("Run now…");
+  await page.sees("The sleep “nap” ends early", page.dialog);
+
+  await shop.rest("POST", "/jobs/chats/chat-1/run", {});
+  await (await chats.claim("worker-1"))("wait", { any: [{ name: "reply", for: "message", of: "answers", seconds: 3600 }], seen: 1 });
+  await shop.rest("POST", "/jobs/chats/chat-1/inbox/notes", { output: { text: "hello" } });
+  await page.push("Run now", page.dialog);
+  await page.sees("It now waits for something else.", page.dialog.getByRole("alert"));
+  await page.submit("Close");
+
+  await page.push("Message on notes", page.role("table", "Unread messages"));
+  await page.sees('"text": "hello"', page.dialog);
+  await page.submit("Close");
+  await page.push("Run now…");
+  await page.sees("The wait for a message on “answers” ends as timed out", page.dialog);
+  await assertGoodDialog(page);
+  await page.submit("Run now");
+  await page.sees(/nap sleep.*elapsed.*reply message.*timed out/s, page.role("table", "Workflow"));
+
+  await page.go("/jobs?unread=true");
+  await page.sees("1 unread message", page.rows("Jobs"));
+  assert.equal(await page.rows("Jobs").count(), 1);
+}, { failing: /401|412/ });
+
+visit("a replay warns of a recorded failure, and runs again from that step", async (page) => {
+  await shop.sqs("CreateQueue", { QueueName: "cards" });
+  const cards = calls(shop, "cards");
+  await cards.submit("card-1");
+  const call = await cards.claim("worker-1");
+  await call("parts", { parts: [{ name: "reserve", output: 1 }, { name: "charge", failed: "declined", output: {} }] });
+  await call("parts", { parts: [{ name: "apologise", output: 1, seen: 2 }] });
+  await call("fail", { class: "permanent", code: "unpaid" });
+
+  await enter(page, "/jobs/shop/cards/card-1");
+  await page.push("Replay…");
+  await page.sees("The failure of “charge” is recorded too", page.dialog);
+  await assertGoodDialog(page);
+  await page.field("Finished steps").selectOption("Run again from charge");
+  await page.submit("Replay job");
+  await eventually(() => page.rows("Workflow").count(), 1);
 }, { failing });

@@ -53,10 +53,10 @@ export async function readChildQueues(action, jobs) {
   return childQueues(accounts);
 }
 
-/** Renders a warning that names the queues in which children are cancelled too. @param {string[] | null} queues */
+/** Returns a warning that names the queues in which children are cancelled too. @param {string[] | null} queues */
 export function childrenWarning(queues) {
   if (queues?.length == 0) return "";
-  return html`<p class="warning">${queues ? say(w.childrenCancelledIn, { queues: queues.join(", ") }) : w.anyChildrenCancelled}</p>`;
+  return queues ? say(w.childrenCancelledIn, { queues: queues.join(", ") }) : w.anyChildrenCancelled;
 }
 
 /** Reads the children of a job that are in one of these states. @type {(job: Api.JobDetail, states: (keyof Api.ChildCounts)[]) => Promise<Child[]>} */
@@ -64,6 +64,12 @@ export async function readChildren(job, states) {
   if (!states.some((state) => job.children?.[state])) return [];
   const children = (await readParts(job, "child")).filter((child) => states.some((state) => state == child.state));
   return children.map(({ queue, id }) => ({ account: job.account, tenant: job.tenant, queue, id }));
+}
+
+/** Renders the warning for an action that cancels a job's unfinished children, if it has any. @param {Api.JobDetail} job */
+export async function cancelledChildren(job) {
+  const children = await readChildren(job, ["queued", "running", "waiting"]);
+  return children.length ? html`<p class="warning">${w.childrenCancelled}</p>${affectedTable(byQueue(children))}` : "";
 }
 
 /** Lists every queue, the largest count first. @param {AffectedQueue[]} queues */

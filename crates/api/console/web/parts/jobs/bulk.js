@@ -1,13 +1,14 @@
 // Actions on many jobs. They run on the server, as one operation per account.
 import { html } from "../../lit/lit-html.js";
-import { page, path, read, withQuery } from "../../page.js";
+import { path, read, withQuery } from "../../page.js";
 import { action, notify } from "../controls.js";
 import { ask } from "../dialog.js";
-import { check, field } from "../forms/fields.js";
+import { field } from "../forms/fields.js";
+import { outcome } from "../outcome.js";
 import { say, w } from "../words.js";
 import { affectedTable, byQueue, childQueues, childrenWarning, matchesByQueue, readChildQueues } from "./affected.js";
-import { isDestructive, reporting } from "./forms.js";
-import { errorOf, summaryOf } from "./summary.js";
+import { reporting } from "./forms.js";
+import { summaryOf } from "./summary.js";
 
 /** The states to which each action applies. @type {[Api.JobAction, string[]][]} */
 const ACTIONS = [
@@ -35,6 +36,11 @@ export function watchedOperations(operations) {
   return operations.filter(({ id }) => watched.has(id));
 }
 
+/** @param {Api.JobAction} verb */
+function isDestructive(verb) {
+  return verb == "cancel" || verb == "discard";
+}
+
 /** @param {FieldOptions} [options] */
 export function rateField(options) {
   return field(w.atMost, "rate", { min: 1, max: RATE_MAX, ...options });
@@ -43,9 +49,10 @@ export function rateField(options) {
 /** @type {(verb: Api.JobAction, rows: Api.JobRow[]) => Promise<Plan>} */
 async function planRows(verb, rows) {
   const requests = new Map();
-  for (const { account, queue, id } of rows) {
+  for (const { account, queue, id, state, epoch, wait_id } of rows) {
     if (!requests.has(account)) requests.set(account, { jobs: [] });
-    requests.get(account).jobs.push({ queue, id });
+    // The server skips a job that is no longer as the list has shown it.
+    requests.get(account).jobs.push({ queue, id, state, epoch, wait_id });
   }
   const children = isDestructive(verb) ? await readChildQueues(verb, rows) : [];
   return { count: rows.length, queues: byQueue(rows), children, requests, only: rows.length == 1 ? rows[0] : undefined };
@@ -55,33 +62,40 @@ async function planRows(verb, rows) {
  * Plans an action on all matches. Thanks to `until`, jobs that arrive after the count are not affected.
  * @type {(verb: Api.JobAction, query: Query) => Promise<Plan>}
  */
-async function planMatches(verb, query) {
+export async function planMatches(verb, query) {
   const matches = /** @type {Api.JobMatches} */ (await read(withQuery("/job-matches", { ...query, action: verb })));
   const given = Object.fromEntries(Object.entries(query).filter(([, value]) => value));
-  const filter = { ...given, tenant: undefined, payload_version: query.payload_version ? Number(query.payload_version) : undefined };
+  const payload_version = query.payload_version ? Number(query.payload_version) : undefined;
+  const filter = { ...given, tenant: undefined, payload_version, unread: query.unread == "true" || undefined };
   const requests = new Map(matches.accounts.map(({ account, until }) => [account, { filter, until }]));
   return { count: matches.count, queues: matchesByQueue(matches), children: childQueues(matches.accounts), requests, group: given.group };
 }
 
-/** Starts the action, and returns a result notice if it has already completed. @type {(post: Post, verb: Api.JobAction, plan: Plan, rate?: string) => Promise<string>} */
-async function start(post, verb, { count, requests }, rate) {
-  let done = 0;
-  let isCompleted = true;
+/** Words what the operations of one action have done so far. @type {(verb: Api.JobAction, operations: Api.Operation[], total: number) => string} */
+export function outcomeOfAll(verb, operations, total) {
+  const sum = (/** @type {"done" | "requested" | "skipped"} */ field) => operations.reduce((n, operation) => n + (operation[field] ?? 0), 0);
 
-  for (const [account, request] of requests) {
-    const input = { ...request, action: verb, rate: rate ? Number(rate) : undefined };
-    const operation = /** @type {Api.Operation} */ (await post(path`/tenants/${account}/job-actions`, input));
-    // If the request for a later account fails, a retry must not repeat this account.
-    requests.delete(account);
-    done += operation.done;
-    if (operation.state != "completed") {
-      watched.add(operation.id);
-      isCompleted = false;
-    }
+  /** @type {Record<string, number>} */
+  const skipped_by_reason = {};
+  for (const [reason, n] of operations.flatMap((operation) => Object.entries(operation.skipped_by_reason ?? {}))) {
+    skipped_by_reason[reason] = (skipped_by_reason[reason] ?? 0) + n;
   }
 
-  if (isCompleted) return say(w.jobsDone[verb], { done, total: count });
+  const result = { done: sum("done"), requested: sum("requested"), skipped: sum("skipped"), skipped_by_reason, total };
+  return outcome(result, { template: w.jobsDone[verb], requested: w.cancelsRequested });
+}
+
+/** Starts the action, and returns its outcome if it has already completed. @type {(post: Post, verb: Api.JobAction, plan: Plan, rate?: string) => Promise<string>} */
+export async function startAction(post, verb, { count, requests }, rate) {
+  /** @type {Api.Operation[]} */
+  const operations = [];
+  for (const [account, request] of requests) {
+    operations.push(await post(path`/tenants/${account}/job-actions`, { ...request, action: verb, rate: Number(rate) || undefined }));
+  }
+  if (operations.every(({ state }) => state == "completed")) return outcomeOfAll(verb, operations, count);
+
   // Progress is shown at the top of the screen.
+  for (const { id } of operations) watched.add(id);
   scrollTo(0, 0);
   return "";
 }
@@ -93,20 +107,20 @@ function confirm(verb, plan, clear) {
   const title = say(w.manyJobs[verb], plan);
   const danger = isDestructive(verb);
   const isByFilter = [...plan.requests.values()].some((request) => "filter" in request);
+  const notes = [!danger && w.jobEffects[verb], isByFilter ? w.laterJobsStay : w.changedJobsStay, verb == "replay" && isByFilter && w.unwantedStay];
 
   ask({
     title,
     body: () => html`${only && html`<p><span class="mono">${only.id}</span> · ${summaryOf(only)}</p>`}
       ${plan.group ? html`<p>${say(w.onlyGroup, plan)}</p>` : ""}${affectedTable(queues)}
-      ${danger ? childrenWarning(plan.children) : ""}
-      <p class="soft">${w.jobEffects[verb]} ${w.laterJobsStay} ${verb == "replay" && isByFilter ? w.unwantedStay : ""}</p>
-      ${danger ? "" : rateField()}`,
+      <p class="soft">${notes.filter(Boolean).join(" ")}</p>${danger ? "" : rateField()}`,
+    consequences: danger ? [w.jobEffects[verb], childrenWarning(plan.children)] : [],
     expect: "selection",
     submit: title,
     dismiss: danger ? w.keepJobs : undefined,
     danger,
     async run({ rate }, { post }) {
-      const result = await start(post, verb, plan, rate);
+      const result = await startAction(post, verb, plan, rate);
       clear();
       return result;
     },
@@ -120,26 +134,5 @@ export function bulkActions({ rows, isAll, clear }, filter) {
     // Without a state filter, other pages may hold jobs in any state.
     if (!chosen.length && !(isAll && !filter.state)) return "";
     return action(`${w[verb]}…`, reporting(async () => confirm(verb, await (isAll ? planMatches(verb, filter) : planRows(verb, chosen)), clear)));
-  });
-}
-
-/** Opens the dialog that replays a quarantine group, and optionally the other groups with the same error. @param {Api.QuarantineGroup} group */
-export async function replayGroup(group) {
-  const reason = errorOf(group);
-  const { tenant, queue } = page.query;
-  // An unavailable partition must not prevent the replay of this group.
-  const all = await planMatches("replay", { tenant, queue, reason }).catch(() => null);
-  const others = all && all.count > group.count ? say(w.allWithError, { count: all.count, reason }) : "";
-
-  ask({
-    title: say(w.manyJobs.replay, group),
-    body: (typed) => html`<p class="soft">${w.jobEffects.replay} ${w.laterJobsStay} ${w.unwantedStay}</p>${others && check(others, "all")}
-      ${affectedTable(all && typed.all ? all.queues : [group])}${rateField({ value: 50, required: true })}`,
-    expect: "selection",
-    submit: others ? w.replay : say(w.manyJobs.replay, group),
-    run(typed, { post }) {
-      if (all && typed.all) return start(post, "replay", all, typed.rate);
-      return post(path`/tenants/${group.account}/quarantine/${group.queue}/replay`, { ...group.replay, rate: Number(typed.rate) });
-    },
   });
 }

@@ -3,6 +3,7 @@
 import { html } from "../../lit/lit-html.js";
 import { page } from "../../page.js";
 import { button, copy } from "../controls.js";
+import { tell } from "../dialog.js";
 import { body, reason, w } from "../words.js";
 
 /** @type {{ subject?: string, isRequested?: boolean, version?: string, revealed?: unknown, failure?: Failure }} */
@@ -54,14 +55,20 @@ function request() {
  * @param {Contents | null | undefined} contents
  * @param {(contents: Contents) => View} show
  */
-export function onRequest(contents, show) {
+export function onRequest(contents, show, label = w.showInput) {
   if (!page.session?.reads_bodies) return html`<p class="soft">${w.needsBodies}</p>`;
   if (current.failure) return html`<p class="warning">${reason(current.failure)}</p>`;
   if (current.isRequested && contents) return show(contents);
-  return html`<p class="soft note">${w.inputHidden}</p>${button(w.showInput, request, "button reveal")}`;
+  return html`<p class="soft note">${w.inputHidden}</p>${button(label, request, "button reveal")}`;
 }
 
 /** @param {string} source */
 export function copyable(source) {
   return html`${body(source)}<p class="note">${button(w.copy, () => copy(source))}</p>`;
+}
+
+/** Shows an output in a dialog, once it is read. @type {(title: string, reading: Promise<string | null | undefined>) => Promise<void>} */
+export async function showOutput(title, reading) {
+  const output = await reading;
+  tell(title, output ? copyable(output) : html`<p>${w.nothingFound}</p>`);
 }

@@ -3,9 +3,12 @@ import { html } from "../../lit/lit-html.js";
 import { link, page } from "../../page.js";
 import { flagged, section } from "../controls.js";
 import { table } from "../table.js";
-import { text, time, w } from "../words.js";
+import { say, text, time, w } from "../words.js";
 import { copyable } from "./contents.js";
 import { errorOf, failureOf } from "./summary.js";
+
+/** Number of earlier errors that the server keeps. */
+const EARLIER_ERRORS_MAX = 9;
 
 /** @param {Api.JobDetail} job */
 export function hasFailed(job) {
@@ -26,12 +29,17 @@ function lastError(job) {
   html`<a class="act end tools" href=${alike}>${w.jobsWithError}</a>`);
 }
 
-/** @param {Api.JobDetail} job */
-export function errorSections(job) {
-  const earlier = [...(job.revealed?.earlier_errors ?? [])].reverse();
-  return html`${hasFailed(job) ? lastError(job) : ""}${earlier.length ? section(w.earlierErrors, table(w.earlierErrors, earlier, [
+/** @param {Api.EarlierError[]} errors */
+function earlierErrors(errors) {
+  return section(w.earlierErrors, html`${table(w.earlierErrors, errors.toReversed(), [
     [w.attempt, ({ attempt }) => attempt],
     [w.time, ({ at }) => time(at), "soft w3"],
     [w.error, ({ code, message }) => html`<b>${code}</b> ${message && text(message)}`, "wrap what"],
-  ])) : ""}`;
+  ])}${errors.length >= EARLIER_ERRORS_MAX ? html`<p class="note">${say(w.lastErrorsKept, { n: errors.length })}</p>` : ""}`);
+}
+
+/** @param {Api.JobDetail} job */
+export function errorSections(job) {
+  const earlier = job.revealed?.earlier_errors ?? [];
+  return html`${hasFailed(job) ? lastError(job) : ""}${earlier.length ? earlierErrors(earlier) : ""}`;
 }

@@ -2,21 +2,25 @@
 import { html } from "../../lit/lit-html.js";
 import { go, link, page, path, read } from "../../page.js";
 import { notify } from "../controls.js";
-import { ask } from "../dialog.js";
+import { ask, consequenceList } from "../dialog.js";
 import { accountField, area, check, field, isJson } from "../forms/fields.js";
-import { reason, say, w } from "../words.js";
-import { affectedTable, byQueue, readChildren } from "./affected.js";
+import { reason, say, w, word } from "../words.js";
+import { cancelledChildren } from "./affected.js";
 import { addressOf } from "./parts.js";
-import { summaryOf } from "./summary.js";
+import { accountOf, hasEnded, stateName, summaryOf } from "./summary.js";
+import { awaitedName } from "./waits.js";
+
+/** The effects of "Run now" that cannot be undone. */
+const TIMES_OUT = /^times_out_/;
 
 /** Returns a click handler that shows a notice if `prepare` fails. @param {() => Promise<void>} prepare */
 export function reporting(prepare) {
   return () => prepare().catch((failure) => notify(reason(failure)));
 }
 
-/** Returns whether an edit turned JSON into invalid JSON, which is usually a typo. @type {(typed: Values, original: string) => boolean} */
+/** Returns whether the input is invalid JSON, which is usually a typo unless the original was plain text too. @type {(typed: Values, original: string) => boolean} */
 function breaksJson({ input }, original) {
-  return Boolean(input) && isJson(original) && !isJson(input);
+  return Boolean(input) && !isJson(input) && (!original || isJson(original));
 }
 
 /** @param {Values} typed */
@@ -40,13 +44,34 @@ export function queueFields(tenant, queue) {
   return html`${tenant ? "" : accountField()}${field(w.queue, "queue", { value: queue, required: true })}`;
 }
 
-/** @type {(post: Post, tenant: string, queue: string, job: { id: string } & Record<string, unknown>) => Promise<void>} */
+/** Returns the name of the queue that a typed name, URL or ARN stands for. @type {(tenant: string, typed: string) => Promise<string>} */
+export async function queueNamed(tenant, typed) {
+  if (/^[\w-]+(\.fifo)?$/.test(typed)) return typed;
+  try {
+    /** @type {Api.QueueDetails} */
+    const queue = await read(path`/queues/${tenant}/${typed}?max_age=2`);
+    return queue.name;
+  } catch (failure) {
+    throw { .../** @type {Failure} */ (failure), field: "queue" };
+  }
+}
+
+/** Opens the job that a submission of `id` has returned, and says whether the job is new. @type {(tenant: string, id: string, job: Api.Job) => string} */
+export function openSubmitted(tenant, id, job) {
+  go(link("jobs", [tenant, job.queue, job.id]));
+
+  const values = { name: job.id, state: stateName(job.state) };
+  if (job.id != id) return say(w.submitted.keyHeld, values);
+  return job.repetitions ? say(w.submitted.exists, values) : w.submitted.created;
+}
+
+/** @type {(post: Post, tenant: string, queue: string, job: { id: string } & Record<string, unknown>) => Promise<string>} */
 async function submit(post, tenant, queue, job) {
   // Use the batch endpoint. In a path, an ID with a slash or of only dots would fail as an unknown path.
-  const answer = /** @type {{ results: { error?: Failure }[] }} */ (await post(path`/tenants/${tenant}/jobs/${queue}`, { jobs: [job] }));
-  const { error } = answer.results[0];
-  if (error) throw error;
-  go(link("jobs", [tenant, queue, job.id]));
+  const { results } = /** @type {{ results: ({ job: Api.Job } | { error: Failure })[] }} */ (await post(path`/tenants/${tenant}/jobs/${queue}`, { jobs: [job] }));
+  const [result] = results;
+  if ("error" in result) throw result.error;
+  return openSubmitted(tenant, job.id, result.job);
 }
 
 /** @param {Values} filter */
@@ -59,12 +84,16 @@ export function newJob({ tenant, queue, kind }) {
       <div class="row">${field(w.kind, "kind", { value: kind })}${field(w.jobId, "id", { value: id, required: true })}</div>
       ${inputField(typed)}${groupField(typed.queue ?? queue)}`,
     submit: w.submit,
-    run: (typed, { post }) => submit(post, tenant ?? typed.account, typed.queue, { id: typed.id, kind: typed.kind || null, group: typed.group, body: inputOf(typed) }),
+    async run(typed, { post }) {
+      const account = tenant ?? typed.account;
+      const job = { id: typed.id, kind: typed.kind || null, group: typed.group, body: inputOf(typed) };
+      return submit(post, account, await queueNamed(account, typed.queue), job);
+    },
   });
 }
 
 /** @param {Api.JobDetail} job */
-async function readContents({ account, queue, id, has_input }) {
+export async function readContents({ account, queue, id, has_input }) {
   if (!has_input || !page.session?.reads_bodies) return null;
   const job = /** @type {Api.JobDetail} */ (await read(path`/jobs/${account}/${queue}/${id}?reveal=true`));
   return job.revealed;
@@ -81,105 +110,67 @@ export async function submitCopy(job) {
   ask({
     title: say(w.copyOf, job),
     expect: "creates",
-    body: (typed) => html`${field(w.jobId, "id", { value: id, required: true })}${inputField(typed, original)}${groupField(queue, group ?? contents?.group)}`,
+    body: (typed) => html`${field(w.jobId, "id", { value: id, required: true })}${contents ? "" : html`<p class="soft">${job.has_input ? w.inputNotCopied : w.inputDeleted}</p>`}
+      ${inputField(typed, original)}${groupField(queue, group ?? contents?.group)}`,
     submit: w.submit,
-    run: (typed, { post }) => submit(post, job.tenant ?? job.account, queue, { ...settings, id: typed.id, group: typed.group ?? group ?? contents?.group, body: inputOf(typed, original) }),
+    run: (typed, { post }) => submit(post, accountOf(job), queue, { ...settings, id: typed.id, group: typed.group ?? group ?? contents?.group, body: inputOf(typed, original) }),
   });
 }
 
-/** @param {Api.JobAction} verb */
-export function isDestructive(verb) {
-  return verb == "cancel" || verb == "discard";
+/** Returns the fields that tell whether a job is still where the user saw it. @param {Api.JobDetail} job */
+export function confirmedJob({ created, state, epoch, waiting_for: wait }) {
+  return { created, state, epoch, waiting_for: wait ? { for: wait.for, name: wait.name, since: wait.since } : null };
+}
+
+/** Reports the state in which an action has left a job. @param {Api.Job} job */
+export function stateNotice(job) {
+  return say(w.jobIsNow, { state: stateName(job.state) });
 }
 
 /** @param {Api.JobDetail} job */
-function freshField(job) {
-  if (!job.parts) return "";
-  const path = job.error_code == "diverged" ? check(w.acceptPath, "accept") : "";
-  return html`<p class="soft">${w.partsStay}</p>${path}${job.undos?.length ? "" : check(w.startAfresh, "fresh")}`;
+export function runNow(job) {
+  const effect = job.run_effect ?? "makes_due";
+  const sentence = say(word(w.runEffects, effect), { name: job.waiting_for && awaitedName(job.waiting_for) });
+  const danger = TIMES_OUT.test(effect);
+
+  ask({
+    title: say(w.jobActions.run, job),
+    expect: confirmedJob(job),
+    body: () => html`<p>${summaryOf(job)}</p>${danger ? "" : html`<p class="soft">${sentence}</p>`}`,
+    consequences: danger ? [sentence, w.timeoutIsFinal] : [],
+    submit: w.jobButtons.run,
+    danger,
+    run: async (_, { post }) => stateNotice(await post(`${addressOf(job)}/run`)),
+  });
 }
 
-/** Returns the `fresh` field only if it is checked, because a server without workflows rejects it. @param {Values} typed */
-function freshOf({ fresh }) {
-  return fresh ? { fresh: true } : {};
+/** Lists the consequences of ending a job. `isAtOnce` is true for a discard or a forced cancel. @type {(job: Api.JobDetail, isAtOnce: boolean) => Consequences} */
+function endingConsequences({ state, undos, cleanup, unread }, isAtOnce) {
+  const names = undos?.join(", ") || null;
+  return [
+    w.inputLost,
+    state == "running" && (isAtOnce ? w.workerNotAwaited : w.workerAskedToStop),
+    (names || cleanup) && say(isAtOnce ? w.undosSkipped : w.cancelWithUndos, { names }),
+    unread && say(w.unreadLost, { unread }),
+  ];
 }
 
-/** @param {Api.JobDetail} job */
-function keepField(job) {
-  return job.parts ? html`<p class="warning">${w.partsDropped}</p>${check(w.keepSteps, "keep")}${check(w.startAfresh, "fresh")}` : "";
-}
+/** @type {(job: Api.JobDetail, verb: "cancel" | "discard") => Promise<void>} */
+export async function endJob(job, verb) {
+  const children = await cancelledChildren(job);
+  const needsWorker = verb == "cancel" && (job.state == "running" || job.undos?.length || job.cleanup);
 
-/** Replays a job, and returns a notice about the dropped parts, if any. @type {(post: Post, job: Api.JobDetail, request: object) => Promise<string>} */
-async function replay(post, job, request) {
-  const { dropped } = /** @type {{ dropped?: object }} */ (await post(`${addressOf(job)}/replay`, request));
-  return dropped ? say(w.dropped, dropped) : "";
-}
-
-/** Returns the warning for an action that would cancel the job's unfinished children. @param {Api.JobDetail} job */
-async function childrenWarning(job) {
-  const children = await readChildren(job, ["queued", "running", "waiting"]);
-  return children.length ? html`<p class="warning">${w.childrenCancelled}</p>${affectedTable(byQueue(children))}` : "";
-}
-
-/** Offers a forced cancel for a job that a plain cancel does not end at once. @type {(job: Api.JobDetail, typed: Values) => View} */
-function forceField(job, typed) {
-  if (!hasUndos(job) && job.state != "running") return "";
-  return html`${check(w.forceCancel, "force")}${undoNote(job, Boolean(typed.force))}`;
-}
-
-/** @param {Api.JobDetail} job */
-function hasUndos(job) {
-  return Boolean(job.undos?.length || job.cleanup);
-}
-
-/** Says whether the end of the job runs its undos. @type {(job: Api.JobDetail, skips: boolean) => View} */
-function undoNote(job, skips) {
-  return hasUndos(job) ? html`<p class=${skips ? "warning" : "soft"}>${skips ? w.undosSkipped : w.cancelWithUndos}</p>` : "";
-}
-
-/** Returns the fields that tell whether a job is still where the user saw it. @param {Pick<Api.JobDetail, "state" | "waiting_for"> & { epoch?: number }} job */
-export function confirmedJob({ state, epoch, waiting_for: wait }) {
-  return { state, epoch, waiting_for: wait ? { for: wait.for, name: wait.name, since: wait.since } : null };
-}
-
-/** @type {(job: Api.JobDetail, verb: Api.JobAction, effect?: string) => Promise<void>} */
-export async function confirmAction(job, verb, effect = w.jobEffects[verb]) {
-  const danger = isDestructive(verb);
-  const warning = verb == "run" ? "" : await childrenWarning(job);
   ask({
     title: say(w.jobActions[verb], job),
     expect: confirmedJob(job),
-    body: (typed) => html`<p>${summaryOf(job)}</p><p class="soft">${effect}</p>
-      ${verb == "replay" ? freshField(job) : ""}${verb == "cancel" ? forceField(job, typed) : ""}${verb == "discard" ? undoNote(job, true) : ""}
-      ${danger || typed.fresh ? warning : ""}`,
+    body: (typed) => html`<p>${summaryOf(job)}</p>${needsWorker ? check(w.forceCancel, "force") : ""}
+      ${consequenceList(endingConsequences(job, verb == "discard" || Boolean(typed.force)))}${children}`,
     submit: w.jobButtons[verb],
-    dismiss: danger ? w.keepJob : undefined,
-    danger,
-    run: (typed, { post }) => (verb == "replay" ? replay(post, job, typed.accept && !typed.fresh ? { accept_path: true } : freshOf(typed)) : post(`${addressOf(job)}/${verb}`, typed.force ? { force: true } : {})),
-  });
-}
-
-/** @param {Api.JobDetail} job */
-export async function editAndReplay(job) {
-  const contents = await readContents(job);
-  const original = contents?.input ?? "";
-  const warning = await childrenWarning(job);
-  /** @param {Values} typed */
-  const dropsParts = (typed) => typed.fresh || (!typed.keep && (typed.input ?? original) != original);
-
-  ask({
-    title: say(w.jobActions.replay, job),
-    expect: confirmedJob(job),
-    body: (typed) => html`<p>${summaryOf(job)}</p><p class="soft">${job.has_input ? w.editedReplay : w.inputDeleted}</p>${inputField(typed, original)}
-      ${field(w.payloadVersion, "version", { value: job.payload_version, max: 2 ** 32 - 1, required: true })}${groupField(job.queue, contents?.group)}
-      ${keepField(job)}${dropsParts(typed) ? warning : ""}`,
-    submit: w.jobButtons.replay,
-    run: (typed, { post }) => replay(post, job, {
-      ...freshOf(typed),
-      keep_steps: typed.keep ? true : undefined,
-      body: inputOf(typed, original),
-      payload_version: Number(typed.version),
-      group: typed.group,
-    }),
+    dismiss: w.keepJob,
+    danger: true,
+    async run(typed, { post }) {
+      const changed = /** @type {Api.Job} */ (await post(`${addressOf(job)}/${verb}`, typed.force ? { force: true } : {}));
+      return verb == "cancel" && !hasEnded(changed) ? w.cancelRequested : stateNotice(changed);
+    },
   });
 }

@@ -1,14 +1,31 @@
 // Dialogs that create, edit, run and delete a schedule.
 import { html } from "../../lit/lit-html.js";
-import { go, link, page, path, read } from "../../page.js";
+import { page, path, read } from "../../page.js";
 import { action, toggle } from "../controls.js";
 import { ask } from "../dialog.js";
+import { newId } from "../forms/attempts.js";
 import { field, select } from "../forms/fields.js";
-import { say, w } from "../words.js";
-import { groupField, inputField, inputOf, queueFields, reporting } from "./forms.js";
+import { period, say, w } from "../words.js";
+import { groupField, inputField, inputOf, openSubmitted, queueFields, queueNamed, reporting } from "./forms.js";
+import { accountOf } from "./summary.js";
 
 const INTERVAL_SECONDS_MAX = 400 * 86_400;
 const LIFETIME_SECONDS_MAX = 400 * 86_400;
+
+/** Returns the path of a schedule in the jobs API. @param {Api.ScheduleRow} schedule */
+function addressOf({ account, queue, name }) {
+  return path`/tenants/${account}/schedules/${queue}/${name}`;
+}
+
+/** Returns the path of a schedule in the admin API. @param {Api.ScheduleRow} schedule */
+function documentOf({ account, queue, name }) {
+  return path`/schedules/${account}/${queue}/${name}`;
+}
+
+/** @param {Api.ScheduleRow} schedule */
+export function ruleOf({ cron, timezone, every_seconds }) {
+  return cron ? html`<span class="mono">${cron}</span> <span class="soft">(${timezone})</span>` : say(w.every, { period: period(every_seconds) });
+}
 
 /** @type {(typed: Values, old: Partial<Api.ScheduleRow>) => View} */
 function settingFields(typed, old) {
@@ -35,23 +52,27 @@ function settingsOf({ cron, timezone, every, missed, overlap, kind, expires, gro
 export function newSchedule(tenant, queue) {
   ask({
     title: w.newSchedule,
-    expect: "creates",
+    // Without this condition, the request would replace a schedule of the same name.
+    expect: { name: null },
     body: (typed) => html`${field(w.name, "name", { required: true })}${queueFields(tenant, queue)}
       ${settingFields(typed, {})}${inputField(typed)}${groupField(typed.queue ?? queue)}`,
     submit: w.create,
     async run(typed, { write }) {
-      const address = path`/tenants/${tenant ?? typed.account}/schedules/${typed.queue}/${typed.name}`;
-      // PUT would replace a schedule of this name.
-      const existing = await read(address).catch((failure) => (failure.status == 404 ? null : Promise.reject(failure)));
-      if (existing) throw { message: w.nameTaken, field: "name" };
-      await write("PUT", address, { ...settingsOf(typed), body: inputOf(typed) });
+      const account = tenant ?? typed.account;
+      const settings = { ...settingsOf(typed), body: inputOf(typed) };
+      const address = path`/tenants/${account}/schedules/${await queueNamed(account, typed.queue)}/${typed.name}`;
+      await write("PUT", address, settings).catch((failure) => {
+        throw failure.code == "changed" ? { message: w.nameTaken, field: "name" } : failure;
+      });
+      return w.scheduleCreated;
     },
   });
 }
 
 /** Sends only the fields that the user changed, so hidden fields and other people's changes survive. @param {Api.ScheduleRow} schedule */
-async function edit({ account, queue, name }) {
-  const address = path`/schedules/${account}/${queue}/${name}`;
+async function edit(schedule) {
+  const { queue, name } = schedule;
+  const address = documentOf(schedule);
   const old = /** @type {Api.ScheduleDetail} */ (await read(`${address}?reveal=${page.session?.reads_bodies}`));
   const input = old.revealed?.input;
   const before = new Map(Object.entries({ ...old, body: input }));
@@ -63,32 +84,66 @@ async function edit({ account, queue, name }) {
     submit: w.save,
     async run(typed, { write }) {
       const fields = Object.entries({ ...settingsOf(typed), body: input && inputOf(typed, input) });
-      await write("PATCH", address, Object.fromEntries(fields.filter(([key, value]) => value !== before.get(key))));
+      const changed = fields.filter(([key, value]) => value !== undefined && value !== (before.get(key) ?? null));
+      if (!changed.length) return w.scheduleUnchanged;
+
+      // A setting that somebody else has changed since is not overwritten. The plain document lacks the input.
+      const replaced = changed.filter(([key]) => key != "body").map(([key]) => [key, before.get(key) ?? null]);
+      await write("PATCH", address, Object.fromEntries(changed), Object.fromEntries(replaced));
+      return w.scheduleSaved;
+    },
+  });
+}
+
+/** Describes a schedule in a dialog. @param {Api.ScheduleRow} schedule */
+function summaryOf(schedule) {
+  return html`<p>${[schedule.kind, schedule.queue, accountOf(schedule)].filter(Boolean).join(" · ")} · ${ruleOf(schedule)}</p>`;
+}
+
+/** Returns the condition that a schedule is as `summaryOf` describes it. @param {Api.ScheduleRow} schedule */
+function confirmedSchedule({ cron = null, every_seconds = null, timezone, kind = null }) {
+  return { cron, every_seconds, timezone, kind };
+}
+
+/** @param {Api.ScheduleRow} schedule */
+function runNow(schedule) {
+  const id = `${schedule.name}-${newId()}`;
+  const reading = /** @type {Promise<Api.ScheduleDetail>} */ (read(documentOf(schedule)));
+
+  ask({
+    title: say(w.jobActions.run, { id: schedule.name }),
+    // Only the revision tells whether the input was edited.
+    expect: reading.then(({ revision }) => ({ ...confirmedSchedule(schedule), revision })),
+    body: () => html`${summaryOf(schedule)}<p class="soft">${w.scheduleRunEffect}</p>`,
+    submit: w.run,
+    run: async (_, { post }) => openSubmitted(accountOf(schedule), id, await post(`${addressOf(schedule)}/run`, { id })),
+  });
+}
+
+/** @type {(schedule: Api.ScheduleRow, afterDelete?: () => void) => void} */
+function remove(schedule, afterDelete) {
+  ask({
+    title: say(w.deleteNamed, schedule),
+    // Each run changes the revision, so a frequent schedule could never be deleted with that condition.
+    expect: confirmedSchedule(schedule),
+    body: () => summaryOf(schedule),
+    consequences: [w.scheduleDeleteEffect, w.scheduleJobsStay],
+    confirm: schedule.name,
+    submit: w.delete,
+    async run(_, { write }) {
+      await write("DELETE", addressOf(schedule));
+      afterDelete?.();
+      return w.scheduleDeleted;
     },
   });
 }
 
 /** @type {(schedule: Api.ScheduleRow, kind: string, afterDelete?: () => void) => View} */
 export function scheduleActions(schedule, kind, afterDelete) {
-  const { account, tenant, queue, name } = schedule;
-  const address = path`/tenants/${account}/schedules/${queue}/${name}`;
-
-  /** @type {(typed: Values, act: Act) => Promise<void>} */
-  async function run(_, { post }) {
-    const job = /** @type {Api.Job} */ (await post(`${address}/run`));
-    go(link("jobs", [tenant ?? account, queue, job.id]));
-  }
-
-  /** @type {(typed: Values, act: Act) => Promise<void>} */
-  async function remove(_, { write }) {
-    await write("DELETE", address);
-    afterDelete?.();
-  }
-
   return [
     action(`${w.edit}…`, reporting(() => edit(schedule)), kind),
-    toggle(address, schedule.paused, kind),
-    action(`${w.run}…`, () => ask({ title: say(w.jobActions.run, { id: name }), expect: "selection", submit: w.run, run }), kind),
-    action(`${w.delete}…`, () => ask({ title: say(w.deleteNamed, { name }), expect: "selection", confirm: name, submit: w.delete, run: remove }), kind),
+    toggle(addressOf(schedule), schedule.paused, kind, { paused: schedule.paused }),
+    action(`${w.run}…`, () => runNow(schedule), kind),
+    action(`${w.delete}…`, () => remove(schedule, afterDelete), kind),
   ];
 }

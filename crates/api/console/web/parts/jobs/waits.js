@@ -7,13 +7,17 @@ export function waitsOf(job) {
   return job.waits ?? (job.waiting_for ? [job.waiting_for] : []);
 }
 
+/** Names the timer, the signal, the channel or the children of a wait, or all the sources of a select. @param {Api.WaitingFor} wait */
+export function awaitedName(wait) {
+  return wait.for == "select" ? [...wait.channels ?? [], ...wait.signals ?? []].join(", ") : wait.of ?? wait.name;
+}
+
 /** Returns a sentence for each of the first waits. @type {(job: JobRow, most: number) => View} */
 export function waitStories(job, most) {
   const waits = waitsOf(job);
   const stories = waits.slice(0, most).map((wait) => {
     const until = time(wait.until, { dateStyle: "medium", timeStyle: "medium" });
-    const name = wait.for == "select" ? [...wait.channels ?? [], ...wait.signals ?? []].join(", ") : wait.of ?? wait.name;
-    return html`${sentence(word(w.waitStories, wait.for), { name, until })} `;
+    return html`${sentence(word(w.waitStories, wait.for), { name: awaitedName(wait), until })} `;
   });
   return html`${stories}${waits.length > most ? say(w.moreWaits, { count: waits.length - most }) : ""}`;
 }

@@ -1,25 +1,26 @@
-// A job's steps, waits and children on a time axis, and the progress of its children.
+// A job's steps, waits and children on a time axis, the progress of its children, and its inbox.
 import { html } from "../../lit/lit-html.js";
 import { link, page, set } from "../../page.js";
 import { action, button, flagged, section } from "../controls.js";
-import { tell } from "../dialog.js";
 import { table, unseen } from "../table.js";
 import { count, millis, reason, say, time, w, word } from "../words.js";
-import { copyable } from "./contents.js";
+import { showOutput } from "./contents.js";
 import { reporting } from "./forms.js";
 import { readOutput } from "./parts.js";
-import { errorOfPart, failureOf } from "./summary.js";
-import { waitsOf } from "./waits.js";
+import { accountOf, errorOfPart, failureOf, nowOf } from "./summary.js";
 import { replayChildren } from "./workflow-actions.js";
 
 /** The colours of children by state, in the order of the progress bar. */
 const COLOURS = { succeeded: "good", running: "flight", queued: "visible", waiting: "delayed", quarantined: "critical", cancelled: "faint", discarded: "faint" };
 const GOOD = ["succeeded", "received", "elapsed"];
-const OPEN = ["queued", "running", "waiting", "retrying", "unfinished"];
+const BAD = ["timed_out", "failed", "quarantined", "discarded", "lost"];
+/** The states of rows whose duration still grows. */
+const ONGOING = ["queued", "running", "waiting"];
+const STEPS = ["step", "undo", "rollback"];
 
 /** Links a parent or child of `job`, unless its queue is gone. @type {(job: Api.JobDetail, other: Relative, label: string) => View} */
 export function relative(job, { queue, id }, label) {
-  return queue && id ? html`<a href=${link("jobs", [job.tenant ?? job.account, queue, id])}>${label}</a>` : label;
+  return queue && id ? html`<a href=${link("jobs", [accountOf(job), queue, id])}>${label}</a>` : label;
 }
 
 /** Shows the first rows of a long list. The URL parameter `key` holds the number of rows. @type {FirstRows} */
@@ -30,54 +31,90 @@ function firstRows(key, name, rows, columns) {
 }
 
 /** @param {string} state */
+function signOf(state) {
+  if (GOOD.includes(state)) return "done";
+  return BAD.includes(state) ? "warning" : "soft";
+}
+
+/** @param {string} state */
 function stateOf(state) {
-  return flagged(GOOD.includes(state) ? "done" : OPEN.includes(state) ? "soft" : "warning", word({ ...w.jobStates, ...w.partStates }, state).toLowerCase());
+  return flagged(signOf(state), word({ ...w.jobStates, ...w.partStates }, state).toLowerCase());
 }
 
-/** @param {PartRow} row */
+/** @param {Api.WorkflowRow} row */
+function failedChildrenOf({ children }) {
+  return children ? children.quarantined + children.cancelled + children.discarded : 0;
+}
+
+/** @param {Api.WorkflowRow} row */
 function outcomeOf(row) {
-  const attempts = row.attempts ? say(w.failedAttempts, row) : "";
-  const failure = GOOD.includes(row.state) ? "" : [failureOf(row.failure), attempts].filter(Boolean).join(", ");
-  if (row.type != "children") return html`${stateOf(row.state)}${failure && html`<p class="soft">${failure}</p>`}`;
-  return flagged(row.failed ? "warning" : row.done == row.total ? "done" : "soft", say(w.childrenDone, row));
+  const { state, children } = row;
+  const details = [row.source, GOOD.includes(state) ? "" : failureOf(row), row.attempts && say(w.failedAttempts, row), row.kept_by_replay && w.keptByReplay];
+  const note = details.some(Boolean) ? html`<p class="soft">${details.filter(Boolean).join(", ")}</p>` : "";
+  if (!children) return html`${stateOf(state)}${note}`;
+
+  const total = Object.values(children).reduce((sum, n) => sum + n, 0);
+  const failed = failedChildrenOf(row) || null;
+  const progress = say(w.childrenDone, { done: children.succeeded, total, failed });
+  if (state == "timed_out" || state == "cancelled") return html`${stateOf(state)}<p class="soft">${progress}</p>${note}`;
+  return html`${flagged(failed ? "warning" : signOf(state), progress)}${note}`;
 }
 
-/** @param {PartRow} row */
-function colourOf({ type, state, failed }) {
-  if (failed || !(type == "children" || GOOD.includes(state) || OPEN.includes(state))) return "critical";
-  return type == "step" ? "good" : type.startsWith("child") ? "visible" : "delayed";
+/** @param {Api.WorkflowRow} row */
+function colourOf(row) {
+  const { type, state } = row;
+  if (BAD.includes(state) || failedChildrenOf(row)) return "critical";
+  if (state == "cancelled" || state == "ended") return "faint";
+  if (STEPS.includes(type)) return state == "succeeded" ? "good" : "flight";
+  return type.startsWith("child") ? "visible" : "delayed";
 }
 
-/** @type {(job: Api.JobDetail, row: PartRow) => View} */
-function outputButton(job, row) {
-  if (!page.session?.reads_bodies || !row.output_bytes || row.type.startsWith("child")) return "";
-  const title = say(w.outputOf, row);
-  const show = reporting(async () => {
-    const output = await readOutput(job, row);
-    tell(title, output ? copyable(output) : html`<p>${w.nothingFound}</p>`);
-  });
-  return html`<button class="act" aria-label=${title} @click=${show}>${w.output}</button>`;
+/** Renders the button that shows the output of a part. @type {(job: Api.JobDetail, type: string, name: string, title?: string) => View} */
+function outputButton(job, type, name, title = say(w.outputOf, { name })) {
+  if (!page.session?.reads_bodies) return "";
+  const show = reporting(() => showOutput(title, readOutput(job, type, name)));
+  return html`<button class="act" aria-label=${title} @click=${show}>${type == "unread" ? w.show : w.output}</button>`;
 }
 
-/** @type {(job: Api.JobDetail, rows: PartRow[]) => View} */
+function outputsNote() {
+  return html`<p class="note">${page.session?.reads_bodies ? w.inputHidden : w.needsBodies}</p>`;
+}
+
+/** @type {(job: Api.JobDetail, rows: Api.WorkflowRow[]) => View} */
 function chart(job, rows) {
-  const now = Date.parse(job.created) + job.age_seconds * 1000;
-  const start = rows[0].from;
-  const end = rows.reduce((last, { from, to }) => Math.max(last, from, to == Infinity ? now : to), start);
-  const length = (/** @type {PartRow} */ { from, to }) => Math.min(to, end) - from;
+  const startOf = (/** @type {Api.WorkflowRow} */ row) => Date.parse(row.at);
+  const isOngoing = (/** @type {Api.WorkflowRow} */ row) => !row.ended && ONGOING.includes(row.state);
+  // Rows are read only when the job changes, so the duration of an ongoing row follows the job's clock.
+  const lengthOf = (/** @type {Api.WorkflowRow} */ row) => (isOngoing(row) ? Math.max(nowOf(job) - startOf(row), row.millis ?? 1) : row.millis);
+
+  const start = startOf(rows[0]);
+  const end = rows.reduce((last, row) => Math.max(last, startOf(row) + (lengthOf(row) ?? 0)), start);
   const share = (/** @type {number} */ part) => `${(100 * part) / (end - start || 1)}%`;
-  const hasOutputs = rows.some((row) => row.output_bytes && !row.type.startsWith("child"));
+
+  /** @param {Api.WorkflowRow} row */
+  function bar(row) {
+    const style = `margin-left:${share(startOf(row) - start)};width:${share(lengthOf(row) ?? 0)}`;
+    return html`<i class="period ${colourOf(row)} ${isOngoing(row) ? "open" : ""}" .style=${style}></i>${unseen(time(row.at))}`;
+  }
+
+  /** @param {Api.WorkflowRow} row */
+  function duration(row) {
+    const length = lengthOf(row);
+    return `${row.estimated && length ? "~" : ""}${millis(length && Math.round(length))}`;
+  }
+
+  /** @param {Api.WorkflowRow} row */
+  const output = ({ part_type, name }) => (part_type && part_type != "child" && name ? outputButton(job, part_type, name) : "");
+  const hasOutputs = rows.some(({ part_type }) => part_type && part_type != "child");
 
   return html`${firstRows("parts", w.workflow, rows, [
-    [w.name, (row) => html`<span class="mono">${relative(job, row.type == "child" ? row : {}, row.name)}</span> <span class="faint">${word(w.partTypes, row.type)}</span>
+    [w.name, (row) => html`<span class="mono">${row.name && relative(job, row, row.name)}</span> <span class="faint">${word(w.partTypes, row.type)}</span>
       <span class="narrow">${outcomeOf(row)}</span>`, "wrap third"],
     [w.state, outcomeOf, "short w3 status"],
-    [html`<span class="row"><span class="w1">${time(start)}</span><span class="end">+${millis(end - start)}</span></span>`,
-      (row) => html`<i class="period ${colourOf(row)} ${row.to == Infinity ? "open" : ""}"
-        .style=${`margin-left:${share(row.from - start)};width:${share(length(row))}`}></i>${unseen(time(row.from))}`, "axis"],
-    [w.duration, (row) => html`${millis(row.isUntimed ? null : length(row))}<span class="narrow">${outputButton(job, row)}</span>`, "n"],
-    [unseen(w.actions), (row) => outputButton(job, row), "n w3"],
-  ])}${hasOutputs ? html`<p class="note">${page.session?.reads_bodies ? w.inputHidden : w.needsBodies}</p>` : ""}`;
+    [html`<span class="row"><span class="w1">${time(start)}</span><span class="end">+${millis(Math.round(end - start))}</span></span>`, bar, "axis"],
+    [w.duration, (row) => html`${duration(row)}<span class="narrow">${output(row)}</span>`, "n"],
+    [unseen(w.actions), output, "n w3"],
+  ])}${hasOutputs ? outputsNote() : ""}`;
 }
 
 /** @type {(job: Api.JobDetail, counts: Record<keyof COLOURS, number>, failed: Api.Part[]) => View} */
@@ -95,38 +132,21 @@ function childrenOf(job, counts, failed) {
   counts.quarantined ? action(`${w.replayChildren}…`, reporting(() => replayChildren(job)), "button end") : "");
 }
 
-/** Returns a row for the step that caused the job's last error, placed at the time of that error. @type {(job: Api.JobDetail, name: string) => PartRow} */
-function failedStep({ events, created, error_code, reason }, name) {
-  const at = Date.parse(events.findLast(({ event }) => event == "failed" || event == "step_failed")?.at ?? events.at(-1)?.at ?? created);
-  return { type: "step", name, state: "failed", failure: { error_code, reason }, from: at, to: at, isUntimed: true, total: 1, done: 0 };
+/** @type {(job: Api.JobDetail, unread: Api.Part[]) => View} */
+function inboxOf(job, unread) {
+  return section(w.unreadMessages, html`${firstRows("messages", w.unreadMessages, unread, [
+    [w.channel, ({ channel }) => html`<span class="mono">${channel}</span>`, "wrap"],
+    [w.time, ({ started }) => time(started), "soft"],
+    [unseen(w.actions), ({ name, channel }) => outputButton(job, "unread", name, say(w.messageOn, { name: channel })), "n"],
+  ])}${outputsNote()}`);
 }
 
-/** Returns a row for a step that has begun and has no outcome yet. @type {(job: Api.JobDetail, step: Api.UnfinishedStep) => PartRow} */
-function unfinishedStep(job, { name, attempts, running }) {
-  const row = failedStep(job, name);
-  const failure = name == job.failed_step ? row.failure : {};
-  if (job.state == "quarantined") return { ...row, state: name == job.failed_step ? "failed" : "unfinished", failure, attempts };
-  const state = running && job.state == "running" ? "running" : attempts ? "retrying" : "unfinished";
-  return { ...row, state, failure, attempts };
-}
+/** Renders the workflow, or nothing for a job that is none. @type {(job: Api.JobDetail, parts: JobParts) => View} */
+export function workflowOf(job, { rows, failed, unread, failure }) {
+  const loading = rows ? "" : html`<p class="soft">${w.loading}</p>`;
+  const status = failure ? html`<p class="warning">${reason(failure)}</p>` : loading;
+  const history = rows?.length ? chart(job, rows) : "";
 
-/** Renders the workflow, or nothing for a job that has no parts, no failed step and no wait. @type {(job: Api.JobDetail, parts: JobParts) => View} */
-export function workflowOf(job, { rows, failed, failure }) {
-  const all = [...(rows ?? [])];
-
-  // A wait becomes a part only when it ends, so add the pending waits. A wait for children already has the children's
-  // row, and a wait for a retry has the step's row.
-  for (const wait of waitsOf(job).filter((wait) => wait.for != "children" && wait.for != "retry")) {
-    all.push({ type: wait.for, name: wait.name, state: "waiting", failure: {}, from: Date.parse(wait.since), to: Infinity, total: 1, done: 0 });
-  }
-
-  // A step that may run again is not recorded as a part.
-  all.push(...(job.unfinished_steps ?? []).map((step) => unfinishedStep(job, step)));
-  const isListed = all.some(({ type, name }) => name == job.failed_step && (type == "step" || type == "children"));
-  if (rows && job.failed_step && !isListed) all.push(failedStep(job, job.failed_step));
-  all.sort((a, b) => a.from - b.from);
-
-  const status = failure ? html`<p class="warning">${reason(failure)}</p>` : rows ? "" : html`<p class="soft">${w.loading}</p>`;
-  return html`${status || all.length ? section(w.workflow, html`${status}${all.length ? chart(job, all) : ""}`) : ""}
-    ${job.children ? childrenOf(job, job.children, failed) : ""}`;
+  return html`${status || history ? section(w.workflow, html`${status}${history}`) : ""}
+    ${job.children ? childrenOf(job, job.children, failed) : ""}${unread.length ? inboxOf(job, unread) : ""}`;
 }

@@ -89,6 +89,13 @@ export default {
     inbox_unread: "Unread by its job",
   },
   skipped: {
+    ended: "already ended",
+    changed: "changed in the meantime",
+    wrong_state: "not possible in its state",
+    workflow_waits: "a waiting workflow, to run from its own page",
+    not_wanted: "no longer wanted by its parent",
+    expired: "expired",
+    key_taken: "another job holds its unique key",
     gone: "already gone",
     in_flight: "in flight",
     no_source: "no source queue",

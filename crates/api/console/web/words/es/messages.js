@@ -90,6 +90,13 @@ export default {
     inbox_unread: "No leído por su tarea",
   },
   skipped: {
+    ended: "ya terminada",
+    changed: "cambió entretanto",
+    wrong_state: "imposible en su estado",
+    workflow_waits: "un flujo en espera, que se ejecuta desde su página",
+    not_wanted: "su tarea padre ya no la necesita",
+    expired: "caducada",
+    key_taken: "otra tarea tiene su clave única",
     gone: "ya no existe",
     in_flight: "en curso",
     no_source: "sin origen",
