@@ -49,8 +49,8 @@ visit("a viewer sees the parts, but no action, output or error text", async (pag
   await page.sees(/Waiting for the signal “approved” until \w+ \d+, \d{4}/);
   const rows = page.rows("Workflow");
   await eventually(() => rows.count(), 5);
-  assert.match((await rows.allInnerTexts()).join("|"), /__proto__ step.*succeeded.*constructor sleep.*elapsed.*resize children.*1 of 3, 2 failed.*approved signal.*waiting/s);
-  assert.match(await page.role("table", "Timeline").innerText(), /Wait started: children.*Wait ended · children: received.*Wait started: signal, up to 1 h/s);
+  assert.match((await rows.allInnerTexts()).join("|"), /__proto__ step.*succeeded.*constructor wait.*ended.*resize children.*1 of 3, 2 failed.*approved signal.*waiting/s);
+  assert.match(await page.role("table", "Timeline").innerText(), /Wait started: children.*Wait ended · children.*Wait started: signal, up to 1 h/s);
   await page.sees(/Succeeded 1\s*Quarantined 2/, page.role("region", "Children"));
   assert.deepEqual(await page.main.getByRole("button").allInnerTexts(), ["Copy link"]);
   await page.go("/queues/shop/albums");

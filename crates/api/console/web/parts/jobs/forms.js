@@ -65,13 +65,11 @@ export function openSubmitted(tenant, id, job) {
   return job.repetitions ? say(w.submitted.exists, values) : w.submitted.created;
 }
 
-/** @type {(post: Post, tenant: string, queue: string, job: { id: string } & Record<string, unknown>) => Promise<string>} */
-async function submit(post, tenant, queue, job) {
-  // Use the batch endpoint. In a path, an ID with a slash or of only dots would fail as an unknown path.
-  const { results } = /** @type {{ results: ({ job: Api.Job } | { error: Failure })[] }} */ (await post(path`/tenants/${tenant}/jobs/${queue}`, { jobs: [job] }));
-  const [result] = results;
-  if ("error" in result) throw result.error;
-  return openSubmitted(tenant, job.id, result.job);
+/** @type {(write: Write, tenant: string, queue: string, job: { id: string } & Record<string, unknown>) => Promise<string>} */
+async function submit(write, tenant, queue, { id, ...job }) {
+  // The ID becomes a path segment, where a slash or only dots would address another endpoint.
+  if (!/^(?!\.\.?$)[\w.-]{1,128}$/.test(id)) throw { rule: "job_id", field: "id" };
+  return openSubmitted(tenant, id, await write("PUT", path`/tenants/${tenant}/jobs/${queue}/${id}`, job));
 }
 
 /** @param {Values} filter */
@@ -84,10 +82,10 @@ export function newJob({ tenant, queue, kind }) {
       <div class="row">${field(w.kind, "kind", { value: kind })}${field(w.jobId, "id", { value: id, required: true })}</div>
       ${inputField(typed)}${groupField(typed.queue ?? queue)}`,
     submit: w.submit,
-    async run(typed, { post }) {
+    async run(typed, { write }) {
       const account = tenant ?? typed.account;
       const job = { id: typed.id, kind: typed.kind || null, group: typed.group, body: inputOf(typed) };
-      return submit(post, account, await queueNamed(account, typed.queue), job);
+      return submit(write, account, await queueNamed(account, typed.queue), job);
     },
   });
 }
@@ -113,7 +111,7 @@ export async function submitCopy(job) {
     body: (typed) => html`${field(w.jobId, "id", { value: id, required: true })}${contents ? "" : html`<p class="soft">${job.has_input ? w.inputNotCopied : w.inputDeleted}</p>`}
       ${inputField(typed, original)}${groupField(queue, group ?? contents?.group)}`,
     submit: w.submit,
-    run: (typed, { post }) => submit(post, accountOf(job), queue, { ...settings, id: typed.id, group: typed.group ?? group ?? contents?.group, body: inputOf(typed, original) }),
+    run: (typed, { write }) => submit(write, accountOf(job), queue, { ...settings, id: typed.id, group: typed.group ?? group ?? contents?.group, body: inputOf(typed, original) }),
   });
 }
 

@@ -12,7 +12,8 @@ const MARKS = { succeeded: "good full", failed: "warning", step_failed: "warning
 function describe(event) {
   const { wait, outcome } = event;
   const reason = event.reason && event.event == "wait_started" ? word(w.partTypes, event.reason) : event.reason;
-  const ended = wait && ` · ${word(w.partTypes, wait)}: ${word(w.partStates, outcome)}`;
+  const result = outcome == "ended" ? "" : `: ${word(w.partStates, outcome)}`;
+  const ended = wait && ` · ${word(w.partTypes, wait)}${result}`;
   return html`${sentence(w.events[event.event], { ...event, reason })}${ended}`;
 }
 
