@@ -240,9 +240,10 @@ visit("running a workflow names the wait that ends, and is rejected once the wor
   await page.sees("It now waits for something else.", page.dialog.getByRole("alert"));
   await page.submit("Close");
 
-  await page.push("Message on notes", page.role("table", "Unread messages"));
+  await page.push("Show the message on notes", page.role("table", "Unread messages"));
   await page.sees('"text": "hello"', page.dialog);
   await page.submit("Close");
+  await assertAccessible(page);
   await page.push("Run now…");
   await page.sees("The wait for a message on “answers” ends as timed out", page.dialog);
   await assertGoodDialog(page);

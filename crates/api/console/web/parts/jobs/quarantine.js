@@ -88,10 +88,10 @@ function replayTool(group) {
   const { replaying } = group;
   if (replaying) {
     const progress = say(w.progress, { done: replaying.replayed, total: replaying.to_replay });
-    return html`<span>${progress}</span>${action(w.stop, () => stopReplay(group, replaying), "act")}`;
+    return html`<span class="short">${progress}</span>${action(w.stop, () => stopReplay(group, replaying), "act")}`;
   }
-  if (group.is_behind_replay) return html`<span class="soft wrap">${w.behindReplay}</span>`;
-  return group.replay && action(`${w.replay}…`, () => replayGroup(group), "act");
+  if (!group.replay || group.is_behind_replay) return "";
+  return action(`${w.replay}…`, () => replayGroup(group), "act");
 }
 
 /** @param {Api.QuarantineGroup} group */
@@ -110,7 +110,8 @@ export function quarantineSection({ groups, total_groups, next }) {
   const placeOf = (group) => [group.kind && kindOf(group), group.queue, hasAccounts && accountOf(group)].filter(Boolean).join(" · ");
 
   return section(w.quarantined, html`${table(w.quarantined, groups, [
-    [w.error, (group) => html`${flagged("warning", errorOf(group) ?? "–")} <span class="narrow soft">${placeOf(group)}</span>`, "wrap"],
+    [w.error, (group) => html`${flagged("warning", errorOf(group) ?? "–")} <span class="narrow soft">${placeOf(group)}</span>
+      ${group.is_behind_replay ? html`<p class="soft">${w.behindReplay}</p>` : ""}`, "wrap"],
     [w.kind, kindOf, "wrap w3"],
     [w.queue, (group) => html`${group.queue}${hasAccounts ? html` <small>${accountOf(group)}</small>` : ""}`, "wrap w3"],
     [w.tabs.jobs, (group) => count(group.count), "n"],

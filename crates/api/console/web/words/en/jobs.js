@@ -27,7 +27,7 @@ export default {
   replayStarted: "Replay started.",
   replayStopped: "The replay was stopped.",
   replayOutcomeUnknown: "The result of the replay could not be read. Check the quarantine.",
-  behindReplay: "Another replay runs",
+  behindReplay: "Another replay runs in this queue.",
   filterForMoreGroups: "Filter by queue to see the other groups.",
   jobActions: {
     run: "Run {id} now",
@@ -80,7 +80,7 @@ export default {
   workerNotAwaited: "Its worker may keep working, but its result is rejected.",
   unreadLost: "It will never read the {unread} {unread|message|messages} in its inbox.",
   unreadMessages: "Unread messages",
-  messageOn: "Message on {name}",
+  messageOn: "Show the message on {name}",
   failedAttempts: "{attempts} failed {attempts|attempt|attempts}",
   timeline: "Timeline",
   leftOut: "{left_out_before} more {left_out_before|event|events}",
@@ -188,7 +188,7 @@ export default {
   },
   jobEffects: {
     run: "Skips the remaining delay. A workflow that waits for anything but a retry is skipped: run it from its own page.",
-    replay: "Starts over with a full set of attempts.",
+    replay: "Runs again with a full set of attempts.",
     cancel: "Inputs are deleted permanently. A running job is asked to stop, and a workflow first runs its undos.",
     discard: "Inputs are deleted permanently, and the steps of a workflow are not undone.",
   },

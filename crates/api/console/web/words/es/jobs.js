@@ -28,7 +28,7 @@ export default {
   replayStarted: "Repetición iniciada.",
   replayStopped: "La repetición se detuvo.",
   replayOutcomeUnknown: "No se pudo leer el resultado de la repetición. Revise la cuarentena.",
-  behindReplay: "Hay otra repetición",
+  behindReplay: "Hay otra repetición en esta cola.",
   filterForMoreGroups: "Filtre por cola para ver los demás grupos.",
   jobActions: {
     run: "Ejecutar {id} ya",
@@ -81,7 +81,7 @@ export default {
   workerNotAwaited: "Su worker puede seguir trabajando, pero su resultado se rechaza.",
   unreadLost: "Nunca leerá {unread} {unread|mensaje|mensajes} de su buzón.",
   unreadMessages: "Mensajes sin leer",
-  messageOn: "Mensaje en {name}",
+  messageOn: "Mostrar el mensaje en {name}",
   failedAttempts: "{attempts} {attempts|intento fallido|intentos fallidos}",
   timeline: "Cronología",
   leftOut: "{left_out_before} {left_out_before|evento|eventos} más",

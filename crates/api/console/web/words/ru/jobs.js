@@ -28,7 +28,7 @@ export default {
   replayStarted: "Повтор начат.",
   replayStopped: "Повтор остановлен.",
   replayOutcomeUnknown: "Не удалось узнать итог повтора. Проверьте карантин.",
-  behindReplay: "Идёт другой повтор",
+  behindReplay: "В этой очереди идёт другой повтор.",
   filterForMoreGroups: "Выберите очередь, чтобы увидеть остальные группы.",
   jobActions: {
     run: "Запустить {id}",
@@ -81,7 +81,7 @@ export default {
   workerNotAwaited: "Воркер может продолжить работу, но его результат будет отклонён.",
   unreadLost: "Сообщения во входящих ({unread}) останутся непрочитанными.",
   unreadMessages: "Непрочитанные сообщения",
-  messageOn: "Сообщение в канале {name}",
+  messageOn: "Показать сообщение в канале {name}",
   failedAttempts: "неудачных попыток: {attempts}",
   timeline: "Хронология",
   leftOut: "ещё событий: {left_out_before}",
