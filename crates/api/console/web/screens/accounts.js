@@ -1,6 +1,6 @@
 import { html } from "../lit/lit-html.js";
 import { link, may, path } from "../page.js";
-import { keyTable, newKey, showToCopy } from "../parts/access-keys.js";
+import { keyTable, newKey, showToCopy } from "../parts/accounts/access-keys.js";
 import { action, chip, empty, flagged, menu } from "../parts/controls.js";
 import { ask, tell } from "../parts/dialog.js";
 import { accountField, check, field, select } from "../parts/forms/fields.js";

@@ -1,6 +1,6 @@
 import { html } from "../lit/lit-html.js";
 import { go, link, path } from "../page.js";
-import { newKey } from "../parts/access-keys.js";
+import { newKey } from "../parts/accounts/access-keys.js";
 import { spark } from "../parts/chart.js";
 import { action, button, chip, empty, narrow, pager, search, section, sums, tabs } from "../parts/controls.js";
 import { ask } from "../parts/dialog.js";

@@ -2,11 +2,11 @@
 import { html } from "../lit/lit-html.js";
 import { link, page, path } from "../page.js";
 import { addresses } from "../parts/address.js";
-import { archiveSection } from "../parts/archive.js";
+import { archiveSection } from "../parts/topics/archive.js";
 import { empty, heading, section } from "../parts/controls.js";
-import { subscriptionTable, verdicts } from "../parts/deliveries.js";
+import { subscriptionTable, verdicts } from "../parts/topics/deliveries.js";
 import { table } from "../parts/table.js";
-import { topicTools } from "../parts/topic-actions.js";
+import { topicTools } from "../parts/topics/topic-actions.js";
 import { say, text, time, w } from "../parts/words.js";
 
 /** @type {(publish: Api.PublishRecord) => View} */

@@ -3,8 +3,8 @@ import { html } from "../lit/lit-html.js";
 import { link, page } from "../page.js";
 import { addresses } from "../parts/address.js";
 import { action, chip, empty, pager, search } from "../parts/controls.js";
-import { subscriptionTable } from "../parts/deliveries.js";
-import { createTopic, topicTools } from "../parts/topic-actions.js";
+import { subscriptionTable } from "../parts/topics/deliveries.js";
+import { createTopic, topicTools } from "../parts/topics/topic-actions.js";
 import { say, w } from "../parts/words.js";
 
 /** @type {(topic: Api.Topic) => View} */

@@ -2,7 +2,7 @@
 // a claim.
 import { html } from "../../lit/lit-html.js";
 import { page, path, set, withQuery } from "../../page.js";
-import { parseScopes, scopesField, scopesOf, showToCopy, withRegion } from "../access-keys.js";
+import { parseScopes, scopesField, scopesOf, showToCopy, withRegion } from "../accounts/access-keys.js";
 import { action, button } from "../controls.js";
 import { ask } from "../dialog.js";
 import { area, field, select } from "../forms/fields.js";

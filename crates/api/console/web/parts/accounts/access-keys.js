@@ -1,11 +1,11 @@
 // The access keys of an account: their table, and the dialogs that create and change them.
-import { html } from "../lit/lit-html.js";
-import { path, withQuery } from "../page.js";
-import { action, button, copy, flagged } from "./controls.js";
-import { ask, tell } from "./dialog.js";
-import { field } from "./forms/fields.js";
-import { table, unseen } from "./table.js";
-import { say, text, time, w } from "./words.js";
+import { html } from "../../lit/lit-html.js";
+import { path, withQuery } from "../../page.js";
+import { action, button, copy, flagged } from "../controls.js";
+import { ask, tell } from "../dialog.js";
+import { field } from "../forms/fields.js";
+import { table, unseen } from "../table.js";
+import { say, text, time, w } from "../words.js";
 
 /** @type {(title: string, value: string, advice?: string) => void} */
 export function showToCopy(title, value, advice = w.shownOnce) {

@@ -1,10 +1,10 @@
 // The archive of a topic, and its replays to subscriptions.
-import { html } from "../lit/lit-html.js";
-import { path } from "../page.js";
-import { action, facts, flagged, section } from "./controls.js";
-import { ask } from "./dialog.js";
-import { check, field } from "./forms/fields.js";
-import { say, time, w } from "./words.js";
+import { html } from "../../lit/lit-html.js";
+import { path } from "../../page.js";
+import { action, facts, flagged, section } from "../controls.js";
+import { ask } from "../dialog.js";
+import { check, field } from "../forms/fields.js";
+import { say, time, w } from "../words.js";
 
 /** The units in which a retention is typed, largest first. @type {[string, number][]} */
 const UNITS = [["d", 86_400], ["h", 3600], ["m", 60]];

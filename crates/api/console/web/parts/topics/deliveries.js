@@ -1,11 +1,11 @@
 // Delivery results of published messages, with their causes, and the subscriptions of a topic with their totals.
-import { html } from "../lit/lit-html.js";
-import { link } from "../page.js";
+import { html } from "../../lit/lit-html.js";
+import { link } from "../../page.js";
 import { replayStatus, startReplay } from "./archive.js";
-import { action, facts, flagged } from "./controls.js";
+import { action, facts, flagged } from "../controls.js";
 import { editSubscription, unsubscribe } from "./subscription-actions.js";
-import { table, unseen } from "./table.js";
-import { count, say, text, time, w, word } from "./words.js";
+import { table, unseen } from "../table.js";
+import { count, say, text, time, w, word } from "../words.js";
 
 /** @typedef {Pick<Api.Match, "result" | "reason" | "causes">} Verdict */
 

@@ -1,12 +1,12 @@
 // The dialogs that create and delete a topic, publish a message, and test a message against the subscriptions.
-import { html } from "../lit/lit-html.js";
-import { go, link, may, page, path } from "../page.js";
-import { action, button, menu } from "./controls.js";
+import { html } from "../../lit/lit-html.js";
+import { go, link, may, page, path } from "../../page.js";
+import { action, button, menu } from "../controls.js";
 import { verdicts } from "./deliveries.js";
-import { ask } from "./dialog.js";
-import { accountField, area, attributeFields, attributesOf, field } from "./forms/fields.js";
+import { ask } from "../dialog.js";
+import { accountField, area, attributeFields, attributesOf, field } from "../forms/fields.js";
 import { attributeEntries, sns, subscribe } from "./subscription-actions.js";
-import { say, w } from "./words.js";
+import { say, w } from "../words.js";
 
 export function createTopic() {
   ask({

@@ -1,9 +1,9 @@
 // The dialogs that create, edit and remove a subscription.
-import { html } from "../lit/lit-html.js";
-import { path, read, withQuery } from "../page.js";
-import { ask } from "./dialog.js";
-import { check, field, jsonArea, select } from "./forms/fields.js";
-import { say, w } from "./words.js";
+import { html } from "../../lit/lit-html.js";
+import { path, read, withQuery } from "../../page.js";
+import { ask } from "../dialog.js";
+import { check, field, jsonArea, select } from "../forms/fields.js";
+import { say, w } from "../words.js";
 
 /** A new dead-letter queue gets the longest retention that SQS allows. */
 const DEAD_LETTER_ATTRIBUTES = { MessageRetentionPeriod: "1209600" };
