@@ -98,11 +98,12 @@ function describe(finding) {
 
 /** @type {(template: string, finding: Api.Finding) => string} */
 function translate(template, finding) {
-  const { code, limit, subject, credential, count, schedules } = finding;
+  const { code, limit, subject, credential, count, schedules, url } = finding;
   const sizes = limit == "bytes" || code == "memory_low" ? { used: bytes(finding.used), max: bytes(finding.max) } : {};
-  return say(template, {
+  const sentence = say(template, {
     ...finding,
     ...subject,
+    queue: url ?? subject.queue,
     ...credential,
     ...sizes,
     seconds: finding.seconds_left,
@@ -113,4 +114,7 @@ function translate(template, finding) {
     more: schedules && (Number(count) - schedules.length || null),
     why: word(w.lossCauses, finding.loss),
   });
+
+  // A finding about a webhook's own queue is worded for any queue.
+  return url && subject.queue ? `${say(w.aboutWebhook, { url })} ${sentence}` : sentence;
 }

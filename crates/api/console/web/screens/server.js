@@ -1,23 +1,61 @@
+// The deployment: the writes that it accepts, its nodes, its partitions and its configuration.
 import { html } from "../lit/lit-html.js";
 import { may } from "../page.js";
 import { action, flagged, search, section } from "../parts/controls.js";
 import { ask } from "../parts/dialog.js";
 import { attention } from "../parts/findings.js";
 import { table, unseen } from "../parts/table.js";
-import { bytes, count, millis, say, sentence, text, w } from "../parts/words.js";
+import { bytes, count, language, millis, say, sentence, text, w, word } from "../parts/words.js";
 
 /** @type {(node: Api.ServerNode, code: string, shown: string) => View} */
 const watched = (node, code, shown) => (node.findings.some((found) => found.startsWith(code)) ? flagged("warning", shown) : shown);
 
+/** @param {Api.ServerNode} node */
+function handOver({ id, address }) {
+  ask({
+    title: say(w.handOverTo, { address }),
+    expect: "selection",
+    submit: w.handOver,
+    async run(_, { post }) {
+      await post("api/cluster/transfer", { node: id });
+      return say(w.handOverRequested, { address });
+    },
+  });
+}
+
+/** @param {Api.ServerNode} node */
+function drain({ id, address, can_stop }) {
+  ask({
+    title: `${w.drain}: ${address}`,
+    expect: "selection",
+    consequences: [w.drainHint, can_stop === false && w.drainEndsMajority],
+    confirm: id,
+    submit: w.drain,
+    async run(_, { post }) {
+      await post("api/drain");
+      return say(w.drainStarted, { address });
+    },
+  });
+}
+
 /** @type {(node: Api.ServerNode) => View} */
-const tools = ({ id, address, can_lead, can_stop, is_self, status }) => html`<span class="row tools">
-  ${can_lead ? action(`${w.handOver}…`, () => ask({
-    title: say(w.handOverTo, { address }), expect: "selection", submit: w.handOver, run: (_, { post }) => post("api/cluster/transfer", { node: id }),
-  }), "act", "admin") : ""}
-  ${is_self && status != "drained" ? action(`${w.drain}…`, () => ask({
-    title: `${w.drain}: ${address}`, body: () => html`<p>${w.drainHint}</p>${can_stop === false ? html`<p>${flagged("warning", w.drainEndsMajority)}</p>` : ""}`,
-    confirm: id, expect: "selection", submit: w.drain, run: (_, { post }) => post("api/drain"),
-  }), "act", "admin") : ""}</span>`;
+const tools = (node) => html`<span class="row tools">
+  ${node.can_lead ? action(`${w.handOver}…`, () => handOver(node), "act", "admin") : ""}
+  ${node.is_self && node.status != "drained" ? action(`${w.drain}…`, () => drain(node), "act", "admin") : ""}</span>`;
+
+/** Returns an explanation that the server has only in English. In other languages, the findings explain. @param {string | null} [line] */
+const inEnglish = (line) => (language == "en" ? line : undefined);
+
+/** States the durability of writes only while all writes are accepted. @type {(info: Api.ServerInfo) => View} */
+function headline({ writes, writes_cause, durability, copies }) {
+  if (writes == "all") return sentence(w.durability[durability], { copies: copies > 1 ? copies : null });
+  return html`<b>${flagged("critical", word(w.rejectedWrites, writes))}</b> ${writes_cause && word(w.writeObstacles, writes_cause)}`;
+}
+
+/** @param {Api.PartitionList["partitions"][0]} partition */
+function partitionState({ available, reason }) {
+  return available ? flagged("soft", w.nodeStates.serving) : flagged("warning", inEnglish(reason) ?? w.nodeStates.unreachable);
+}
 
 /** @type {ScreenOf<{ info: Api.ServerInfo, findings: Api.FindingList, config?: Api.Config, list?: Api.PartitionList }>} */
 export const server = {
@@ -36,8 +74,8 @@ export const server = {
   view: ({ info, findings, config, list }, query) => {
     const own = findings.findings.filter(({ subject }) => !subject.account);
     return html`<div class="row head"><h1>${info.name}</h1><span class="soft">${say(w.modes[info.mode], { ...info, total: info.nodes.length })}</span></div>
-      <p class="story">${sentence(w.durability[info.durability], { copies: info.copies > 1 ? info.copies : null })} ${say(w.serverStory, info)}
-        ${info.last_backup ? say(w.lastBackup, info) : w.noBackup} ${info.redis && text(info.redis.problem ?? info.redis.promise ?? "")}</p>
+      <p class="story">${headline(info)} ${say(w.serverStory, info)}
+        ${info.last_backup ? say(w.lastBackup, info) : w.noBackup} ${info.redis && text(inEnglish(info.redis.problem ?? info.redis.promise) ?? "")}</p>
       ${own.length ? attention({ ...findings, findings: own }) : ""}
       ${section(w.nodes, table(w.nodes, info.nodes, [
         [w.node, (node) => html`<b>${node.address}</b><small>${node.id}</small>`, "wrap"],
@@ -53,7 +91,7 @@ export const server = {
       ]))}
       ${list?.partitions[1] && section(w.partitions, table(w.partitions, list.partitions, [
         [w.partition, (row) => html`<b>${row.partition}</b><small>${row.shard}</small>`, "wrap"],
-        [w.state, (row) => flagged(row.available ? "soft" : "warning", row.available ? w.nodeStates.serving : row.reason ?? w.nodeStates.unreachable), "wrap"],
+        [w.state, partitionState, "wrap"],
         [w.nodes, (row) => html`${row.owner}<small>${row.standbys.join(", ")}</small>`, "wrap w3"],
         [w.tabs.accounts, (row) => count(row.accounts), "n w2"],
         [w.messages, (row) => count(row.messages), "n w3"],

@@ -4,7 +4,7 @@ import { link, page, path } from "../page.js";
 import { addresses } from "../parts/address.js";
 import { archiveSection } from "../parts/topics/archive.js";
 import { empty, heading, section } from "../parts/controls.js";
-import { subscriptionTable, verdicts } from "../parts/topics/deliveries.js";
+import { publishOutcome, subscriptionTable, topicState, verdicts } from "../parts/topics/deliveries.js";
 import { table } from "../parts/table.js";
 import { topicTools } from "../parts/topics/topic-actions.js";
 import { say, text, time, w } from "../parts/words.js";
@@ -14,18 +14,16 @@ function messageCell({ at, body, message_id }) {
   return html`<p>${time(at)}<small class="mono">${message_id}</small></p><p class="mono soft">${text(body)}</p>`;
 }
 
-/** @type {(publish: Api.PublishRecord) => View} */
-function resultCell(publish) {
-  return publish.duplicate ? w.duplicatePublish : say(w.deliveredTo, publish);
-}
-
 /**
- * Lists the subscriptions that did not get a message, with the causes.
+ * Lists the subscriptions that did not get a message at once, with the causes.
  * @type {(publish: Api.PublishRecord) => View}
  */
-function undelivered({ results }) {
-  const missed = results.filter(({ result }) => result != "delivered");
-  return missed.length ? verdicts(missed) : "";
+function undelivered({ results, subscriptions, duplicate }) {
+  const missed = results.filter(({ result, queued }) => result != "delivered" || queued);
+  const unlisted = duplicate ? 0 : subscriptions - results.length;
+  if (!missed.length && !unlisted) return "";
+
+  return html`${missed.length ? verdicts(missed) : ""}${unlisted ? html`<p class="note">${say(w.unlistedResults, { n: unlisted })}</p>` : ""}`;
 }
 
 /** @type {(recent?: Api.PublishList) => View} */
@@ -33,7 +31,7 @@ function publishTable(recent) {
   if (!recent?.publishes.length) return html`<p class="soft">${recent?.recorded ? w.noPublishes : w.publishesNeedDev}</p>`;
   return table(w.recentPublishes, recent.publishes, [
     [w.publishColumns.message, messageCell, "wrap"],
-    [w.publishColumns.result, resultCell, "wrap third"],
+    [w.publishColumns.result, publishOutcome, "wrap third"],
   ], { key: ({ message_id, at }) => message_id + at, detail: undelivered });
 }
 
@@ -53,7 +51,8 @@ export const topic = {
   view({ list, all, recent }) {
     const shown = list.topics.find(({ name }) => name == page.params[1]);
     if (!shown) return empty(w.noMatch);
-    const title = html`<h1>${shown.name}</h1><span class="faint">${shown.tenant ?? shown.account} · ${say(w.topicSummary, shown)}</span>`;
+    const title = html`<h1>${shown.name}</h1><span class="faint">${shown.tenant ?? shown.account} · ${say(w.topicSummary, shown)}</span>
+      ${topicState(shown)}`;
     return html`${heading([[w.tabs.topics, link("topics", [])]], title, topicTools(shown))}
       ${addresses([["ARN", shown.arn]])}
       ${section(w.subscriptionsTitle, subscriptionTable(shown, all.subscriptions, all.totals, all.archive))}

@@ -7,6 +7,11 @@ import { field } from "../forms/fields.js";
 import { table, unseen } from "../table.js";
 import { say, text, time, w } from "../words.js";
 
+const HOUR = 3600;
+const DAY = 24 * HOUR;
+const LIFETIME_DAYS_MAX = 3650;
+const GRACE_HOURS_MAX = 720;
+
 /** @type {(title: string, value: string, advice?: string) => void} */
 export function showToCopy(title, value, advice = w.shownOnce) {
   tell(title, html`<p>${advice}</p><pre>${value}</pre><p>${button(w.copy, () => copy(value))}</p>`);
@@ -26,6 +31,16 @@ export function parseScopes(typed) {
   return typed.match(/[^\s,]+/g) ?? [];
 }
 
+/** @type {(label: string, days?: number) => View} */
+export function lifetimeField(label, days) {
+  return field(label, "days", { value: days, min: 1, max: LIFETIME_DAYS_MAX });
+}
+
+/** Returns the seconds of a `lifetimeField`, unless the field is empty. @param {string} days */
+export function lifetimeOf(days) {
+  return Number(days) * DAY || undefined;
+}
+
 /** Creates or rotates a key, and shows the variables that an SDK needs. @type {(post: Post, to: string, request: object) => Promise<void>} */
 async function requestKey(post, to, request) {
   /** @type {Api.NewKey} */
@@ -42,12 +57,12 @@ export function newKey({ account, name }) {
   ask({
     title: `${w.newKey}: ${name}`,
     expect: "creates",
-    body: () => html`${field(w.keyLabel, "label")}${scopesField()}${field(w.validDays, "days", { min: 1, max: 3650 })}`,
+    body: () => html`${field(w.keyLabel, "label")}${scopesField()}${lifetimeField(w.validDays)}`,
     submit: w.create,
     run: ({ label, scopes, days }, { post }) => requestKey(post, path`/tenants/${account}/keys`, {
       label,
       scopes: parseScopes(scopes),
-      expires_in_seconds: +days * 86400 || null,
+      expires_in_seconds: lifetimeOf(days),
     }),
   });
 }
@@ -56,34 +71,50 @@ export function newKey({ account, name }) {
 function editLabel({ access_key_id: id, label }) {
   ask({
     title: `${w.edit}: ${id}`,
-    expect: "edits",
+    expect: { label },
     body: () => field(w.keyLabel, "label", { value: label ?? "" }),
     submit: w.save,
-    run: (typed, { write }) => write("PATCH", path`/keys/${id}`, typed),
+    async run(typed, { write }) {
+      await write("PATCH", path`/keys/${id}`, typed);
+      return w.accountNotices.labelled;
+    },
   });
 }
 
 /** @param {Api.Key} key */
-function rotate({ access_key_id: id }) {
+function rotate({ access_key_id: id, expires, expired, lifetime_seconds: seconds }) {
+  const wholeDays = seconds && seconds % DAY == 0 ? seconds / DAY : undefined;
+  const grace = field(w.graceHours, "hours", { value: 24, max: GRACE_HOURS_MAX, required: true });
+
   ask({
     title: `${w.rotate}: ${id}`,
-    expect: "selection",
-    body: () => field(w.graceHours, "hours", { value: 24, max: 720, required: true }),
+    expect: { expires },
+    body: () => html`${lifetimeField(w.rotation.lifetime, wholeDays)}
+      <p class="faint">${seconds == null ? w.rotation.endless : say(w.rotation.same, { seconds })}</p>
+      ${expired ? "" : grace}`,
+    consequences: [!expired && say(w.rotation.ends, { time: expires && time(expires) })],
     submit: w.rotate,
-    run: ({ hours }, { post }) => requestKey(post, path`/keys/${id}/rotate`, { grace_seconds: +hours * 3600 }),
+    run: ({ days, hours = "0" }, { post }) => requestKey(post, path`/keys/${id}/rotate`, {
+      grace_seconds: Number(hours) * HOUR,
+      expires_in_seconds: Number(days) == wholeDays ? undefined : lifetimeOf(days),
+    }),
   });
 }
 
 /** @param {Api.Key} key */
 function revoke(key) {
-  const id = key.access_key_id;
+  const { access_key_id: id, created } = key;
   ask({
     title: `${w.revoke}: ${id}`,
-    expect: "selection",
-    body: () => html`<p>${w.lastUsed}: ${lastUsed(key)}</p>`,
+    expect: { created },
+    body: () => html`<p>${key.label && html`<b>${text(key.label)}</b> · `}${w.lastUsed}: ${lastUsed(key)}</p>`,
+    consequences: [w.revokeHint],
     confirm: id,
     submit: w.revoke,
-    run: (_, { write }) => write("DELETE", path`/keys/${id}`),
+    async run(_, { write }) {
+      await write("DELETE", path`/keys/${id}`);
+      return say(w.accountNotices.revoked, { name: id });
+    },
   });
 }
 

@@ -7,7 +7,7 @@ import { action, button } from "../controls.js";
 import { ask } from "../dialog.js";
 import { area, field, select } from "../forms/fields.js";
 import { table, unseen } from "../table.js";
-import { count, reason, text, w } from "../words.js";
+import { count, reason, say, text, w } from "../words.js";
 
 /** Maximum number of accounts whose roles are all loaded, at one request each. With more, only the account named in the URL is loaded. */
 const ACCOUNTS_LOADED_MAX = 10;
@@ -91,9 +91,12 @@ function remove({ account, name, created }) {
   ask({
     title: `${w.delete}: ${name}`,
     expect: { created },
-    body: () => html`<p>${w.deleteRoleHint}</p>`,
+    consequences: [w.deleteRoleHint],
     confirm: name,
     submit: w.delete,
-    run: (_, { write }) => write("DELETE", path`/tenants/${account}/roles/${name}`),
+    async run(_, { write }) {
+      await write("DELETE", path`/tenants/${account}/roles/${name}`);
+      return say(w.accountNotices.removed, { name });
+    },
   });
 }

@@ -3,13 +3,33 @@ import { html } from "../../lit/lit-html.js";
 import { link } from "../../page.js";
 import { replayStatus, startReplay } from "./archive.js";
 import { action, facts, flagged } from "../controls.js";
-import { editSubscription, unsubscribe } from "./subscription-actions.js";
+import { editSubscription, resendConfirmation, unsubscribe } from "./subscription-actions.js";
 import { table, unseen } from "../table.js";
 import { count, say, text, time, w, word } from "../words.js";
 
 /** @typedef {Pick<Api.Match, "result" | "reason" | "causes">} Verdict */
 
-const LEVELS = { delivered: "done", filtered: "soft", skipped: "soft", dead_lettered: "warning", dropped: "critical" };
+const LEVELS = { delivered: "done", queued: "soft", filtered: "soft", skipped: "soft", dead_lettered: "warning", dropped: "critical" };
+/** The states of a subscription whose queue can take a replay. */
+const REPLAYABLE = ["ok", "failing", "paused", "replay_paused"];
+
+/**
+ * Summarises a publish. The server counts a message that waits for a webhook as both `delivered` and `queued`.
+ * @type {(publish: Pick<Api.PublishRecord, "duplicate" | "delivered" | "queued" | "subscriptions">) => string}
+ */
+export function publishOutcome({ duplicate, delivered, queued = 0, subscriptions }) {
+  if (duplicate) return w.duplicatePublish;
+
+  const counts = { delivered: delivered - queued, queued, subscriptions };
+  if (!queued) return say(w.deliveredTo, counts);
+  return say(counts.delivered ? w.deliveredAndQueued : w.queuedFor, counts);
+}
+
+/** Renders the most severe state among a topic's subscriptions, unless all are active. @type {(topic: Api.Topic) => View} */
+export function topicState({ state, subscriptions_in_state: n, waiting }) {
+  if (state == "ok") return "";
+  return flagged("warning", say(w.topicState, { name: word(w.subscriptionStates, state), n, waiting: waiting || null }));
+}
 
 /**
  * Explains why a message is not delivered. For a cause that only a newer server knows, shows the server's own text.
@@ -23,14 +43,14 @@ function explain({ causes = [], reason }) {
 
 /**
  * Shows the delivery result of one message for each subscription.
- * @type {(results: (Verdict & { target: string })[]) => View}
+ * @type {(results: (Verdict & { target: string, queued?: boolean })[]) => View}
  */
 export function verdicts(results) {
   if (!results.length) return html`<p class="soft">${w.noSubscriptions}</p>`;
-  return facts(results.map((one) => [
-    text(one.target),
-    html`${flagged(LEVELS[one.result], word(w.matches, one.result))}<p class="soft">${explain(one)}</p>`,
-  ]));
+  return facts(results.map((one) => {
+    const result = one.queued && one.result == "delivered" ? "queued" : one.result;
+    return [text(one.target), html`${flagged(LEVELS[result], word(w.matches, result))}<p class="soft">${explain(one)}</p>`];
+  }));
 }
 
 /** @type {(topic: Api.Topic, subscription: Api.Subscription) => View} */
@@ -46,15 +66,15 @@ function subscriberCell(topic, { type, queue, target, raw, state, filter, filter
  * @type {(subscription: Api.Subscription, archive?: Api.TopicArchive | null) => View}
  */
 function stateCell(subscription, archive) {
-  const { refused, last_error, totals } = subscription;
+  const { state, blocked_by, waiting, refused, last_error, totals } = subscription;
   const replay = archive?.replays.find(({ number }) => number == subscription.number);
-  const state = subscription.blocked_by ?? subscription.state;
-  const label = refused ? say(w.webhookRefused, subscription) : word(w.subscriptionStates, state);
+  const label = say(w.subscriptionState, { name: word(w.subscriptionStates, blocked_by ?? state), waiting: waiting || null });
   const failures = totals?.failures.map((failure) =>
     html`<p class=${LEVELS[failure.result]}>${say(word(w.failedDeliveries, failure.result), failure)}: ${explain(failure)}</p>`);
-  const isOnlyPaused = replay?.paused_since && state == "ok" && !refused;
-  return html`${isOnlyPaused ? "" : flagged(state == "ok" && !refused && !last_error ? "soft" : "warning", label)}
+
+  return html`${flagged(state == "ok" ? "soft" : "warning", label)}
     ${replay ? replayStatus(replay) : ""}
+    ${refused ? html`<p class="warning">${say(w.webhookRefused, subscription)}</p>` : ""}
     ${last_error ? html`<p class="warning">${say(w.webhookError, subscription)}</p>` : ""}
     ${totals ? html`<p class="soft narrow">${say(w.deliveryTotals, totals)}</p>` : ""}${failures}
     ${totals?.evicted ? html`<p class="soft">${say(w.evictedCopies, totals)}</p>` : ""}`;
@@ -62,8 +82,11 @@ function stateCell(subscription, archive) {
 
 /** @type {(topic: Api.Topic, subscription: Api.Subscription, archive?: Api.TopicArchive | null) => View} */
 function actionsCell(topic, subscription, archive) {
-  const replay = archive && ["ok", "failing"].includes(subscription.state) ? action(`${w.replay}…`, () => startReplay(topic, subscription, archive), "act") : "";
-  return html`<div class="row">${replay}${action(`${w.edit}…`, () => editSubscription(topic, subscription), "act")}
+  const { type, state } = subscription;
+  const replay = archive && REPLAYABLE.includes(state) ? action(`${w.replay}…`, () => startReplay(topic, subscription, archive), "act") : "";
+  const resend = type == "webhook" && state == "pending" ? action(`${w.confirmation.resend}…`, () => resendConfirmation(topic, subscription), "act") : "";
+
+  return html`<div class="row">${resend}${replay}${action(`${w.edit}…`, () => editSubscription(topic, subscription), "act")}
     ${action(`${w.remove}…`, () => unsubscribe(topic, subscription), "act")}</div>`;
 }
 

@@ -1,13 +1,18 @@
-// The dialogs that create, edit and remove a subscription.
+// The dialogs that create, edit, confirm and remove a subscription.
 import { html } from "../../lit/lit-html.js";
 import { path, read, withQuery } from "../../page.js";
 import { ask } from "../dialog.js";
 import { check, field, jsonArea, select } from "../forms/fields.js";
 import { say, w } from "../words.js";
+import { noWorseThan, removalLines } from "./removal.js";
+
+/** @typedef {{ name: string, isMissing?: boolean, attributes?: Values }} NamedQueue */
 
 /** A new dead-letter queue gets the longest retention that SQS allows. */
 const DEAD_LETTER_ATTRIBUTES = { MessageRetentionPeriod: "1209600" };
 const SUGGEST_AFTER_MILLIS = 120;
+/** Maximum length of a filter in a condition, which must fit into a request header. */
+const CONFIRMED_FILTER_MAX = 1000;
 
 /** @type {(post: Post, account: string, action: string, input: object) => Promise<never>} */
 export function sns(post, account, action, input) {
@@ -30,6 +35,16 @@ function queueArn(topic, queue) {
   return topic.arn.replace(":sns:", ":sqs:").slice(0, -topic.name.length) + queue;
 }
 
+/**
+ * Returns whether the text is a URL whose path is not that of a queue.
+ * Such a URL may hold a secret, so it is never looked up: a query ends up in the log of a proxy.
+ * @type {(topic: Api.Topic, typed?: string) => boolean}
+ */
+function isWebhook(topic, typed = "") {
+  const urlPath = /^https?:\/\/[^/]*(.*)/i.exec(typed)?.[1];
+  return urlPath != null && !new RegExp(`(^/\\d{12}|/${topic.account})/[\\w.-]+/?$`).test(urlPath);
+}
+
 /** @type {(topic: Api.Topic, like: string) => Promise<Api.QueueSuggestions>} */
 function similarQueues(topic, like) {
   return read(withQuery(path`/topics/${topic.account}/${topic.name}/queues`, { like }));
@@ -42,9 +57,12 @@ function suggest(topic, input) {
   clearTimeout(suggesting);
   suggesting = setTimeout(async () => {
     const like = input.value;
-    // The URL of a webhook may hold a secret, and must not end up in the log of a proxy.
     const found = like.includes(":") ? undefined : await similarQueues(topic, like).catch(() => undefined);
-    if (input.value == like) input.list?.replaceChildren(...(found?.names ?? []).map((name) => new Option(name, name)));
+    if (input.value != like) return;
+
+    const options = (found?.names ?? []).map((name) => new Option(name, name));
+    if (found && found.total > options.length) options.push(new Option(w.moreFound, like || " "));
+    input.list?.replaceChildren(...options);
   }, SUGGEST_AFTER_MILLIS);
 }
 
@@ -92,50 +110,51 @@ function changedAttributes(topic, typed, before) {
 }
 
 /**
- * Prepares a call that names queues. SNS accepts any name, so a missing queue is rejected here, or created if the user chose that.
- * @param {Post} prepare
- * @param {Api.Topic} topic
- * @param {string} action
- * @param {Values} input
- * @param {{ queue?: string, dlq: string, create: string }} named
+ * Returns the queue that a field names by its name, URL or ARN. SNS accepts any name, so a missing queue is rejected here,
+ * unless the user has chosen to create it.
+ * @type {(topic: Api.Topic, typed: Values, field: string) => Promise<NamedQueue>}
  */
-async function requireQueues(prepare, topic, action, input, { queue, dlq, create }) {
-  const missing = [];
-  for (const name of new Set([queue, dlq])) {
-    if (!name) continue;
-    const { exists, names } = await similarQueues(topic, name);
-    if (exists) continue;
-    if (!create) throw { message: say(w.noQueueNamed, { name, near: names[0] }), field: name == dlq ? "dlq" : "to" };
-    missing.push(name);
-  }
+async function findQueue(topic, typed, field) {
+  if (!typed[field]) return { name: "" };
+  if (isWebhook(topic, typed[field])) throw { message: w.notOwnQueue, field };
+
+  const { queue, exists, names } = await similarQueues(topic, typed[field]).catch((failure) => {
+    throw failure.status == 400 ? { message: w.notOwnQueue, field } : failure;
+  });
+  if (!queue) throw { message: w.notOwnQueue, field };
+  if (!exists && !typed.create) throw { message: say(w.noQueueNamed, { name: queue, near: names[0] }), field };
+
+  return { name: queue, isMissing: !exists, attributes: field == "dlq" ? DEAD_LETTER_ATTRIBUTES : {} };
+}
+
+/** Creates the missing queues that a call names. @type {(prepare: Post, topic: Api.Topic, action: string, input: Values, queues: NamedQueue[]) => Promise<void>} */
+async function createMissing(prepare, topic, action, input, queues) {
+  const missing = new Map(queues.filter(({ isMissing }) => isMissing).map(({ name, attributes }) => [name, attributes]));
 
   // Validate with a dry run first, so that a rejected call leaves no new queue behind.
-  if (missing.length) await sns(prepare, topic.account, "DryRun", { Call: action, Input: `${new URLSearchParams(input)}` });
-  for (const name of missing) {
-    const Attributes = { ...(name == dlq && DEAD_LETTER_ATTRIBUTES), ...(name.endsWith(".fifo") && { FifoQueue: "true" }) };
+  if (missing.size) await sns(prepare, topic.account, "DryRun", { Call: action, Input: `${new URLSearchParams(input)}` });
+  for (const [name, attributes] of missing) {
+    const Attributes = { ...attributes, ...(name.endsWith(".fifo") && { FifoQueue: "true" }) };
     await prepare(path`/tenants/${topic.account}/sqs/CreateQueue`, { QueueName: name, Attributes });
   }
 }
 
-/**
- * Returns the scheme of the typed subscriber, unless it is a queue.
- * @type {(typed: Values) => string | undefined}
- */
-function schemeOf(typed) {
-  return /^\s*(https?):/.exec(typed.to ?? "")?.[1];
+/** @type {(topic: Api.Topic, typed: Values) => boolean} */
+function isPlainWebhook(topic, typed) {
+  return isWebhook(topic, typed.to) && typed.kind != "sns";
 }
 
-/** @type {(typed: Values) => boolean} */
-function isPlainWebhook(typed) {
-  return !!schemeOf(typed) && typed.kind != "sns";
-}
-
-/** @type {(typed: Values) => View} */
-function webhookFields(typed) {
-  const isPlain = isPlainWebhook(typed);
+/** @type {(isPlain: boolean) => View} */
+function webhookFields(isPlain) {
   return html`${select(w.webhookKind, "kind", Object.entries(w.webhookKinds))}
     <p class="faint">${isPlain ? w.webhookKindHints.plain : w.webhookKindHints.sns}</p>
     ${isPlain ? field(w.webhookSecret, "secret", { isVerbatim: true }) : ""}`;
+}
+
+/** @type {(output: { AlreadyExists?: boolean, ConfirmationResent?: boolean }, queue: string) => string} */
+function subscribed({ AlreadyExists, ConfirmationResent }, queue) {
+  if (AlreadyExists) return `${w.topicNotices.alreadySubscribed} ${ConfirmationResent ? w.confirmation.requested : ""}`;
+  return queue ? say(w.topicNotices.subscribed, { name: queue }) : w.confirmation.requested;
 }
 
 /** @type {(topic: Api.Topic) => void} */
@@ -145,55 +164,82 @@ export function subscribe(topic) {
     title: say(w.subscribeTo, topic),
     expect: "creates",
     body: (typed) => html`${queueField(topic, w.queueOrUrl, "to", { required: true })}
-      ${schemeOf(typed) ? webhookFields(typed) : ""}${settingFields(topic, before, isPlainWebhook(typed))}`,
+      ${isWebhook(topic, typed.to) ? webhookFields(isPlainWebhook(topic, typed)) : ""}
+      ${settingFields(topic, before, isPlainWebhook(topic, typed))}`,
     submit: w.subscribe,
     async run(typed, { post, prepare }) {
-      const to = typed.to;
-      const scheme = schemeOf(typed);
-      const attributes = changedAttributes(topic, { ...before, ...typed }, before);
+      const queue = isWebhook(topic, typed.to) ? { name: "" } : await findQueue(topic, typed, "to");
+      const dlq = await findQueue(topic, typed, "dlq");
+
+      const attributes = changedAttributes(topic, { ...before, ...typed, dlq: dlq.name }, before);
       const input = {
         TopicArn: topic.arn,
-        Protocol: scheme ?? "sqs",
-        Endpoint: scheme ? to : queueArn(topic, to),
+        Protocol: queue.name ? "sqs" : typed.to.split(":")[0].toLowerCase(),
+        Endpoint: queue.name ? queueArn(topic, queue.name) : typed.to,
         ...attributeEntries(attributes),
       };
-      await requireQueues(prepare, topic, "Subscribe", input, { queue: scheme ? "" : to, dlq: typed.dlq, create: typed.create });
+      await createMissing(prepare, topic, "Subscribe", input, [queue, dlq]);
+      if (!isPlainWebhook(topic, typed)) return subscribed(await sns(post, topic.account, "Subscribe", input), queue.name);
 
-      if (!isPlainWebhook(typed)) return sns(post, topic.account, "Subscribe", input);
-      const webhook = { url: to, secret: typed.secret, attributes: Object.fromEntries(attributes) };
-      return post(path`/topics/${topic.account}/${topic.name}/webhooks`, webhook);
+      const webhook = { url: typed.to, secret: typed.secret, attributes: Object.fromEntries(attributes) };
+      await post(path`/topics/${topic.account}/${topic.name}/webhooks`, webhook);
+      return w.topicNotices.webhookAdded;
     },
   });
 }
 
 /** @type {(topic: Api.Topic, subscription: Api.Subscription) => void} */
 export function editSubscription(topic, subscription) {
+  const { arn, raw, filter, protocol } = subscription;
   const before = settingsOf(subscription);
   ask({
     title: say(w.editSubscription, subscription),
-    expect: "edits",
+    expect: before.filter.length > CONFIRMED_FILTER_MAX ? "edits" : { filter },
     body: () => settingFields(topic, before),
     submit: w.save,
     async run(typed, { post, prepare }) {
-      const changed = changedAttributes(topic, typed, before);
+      const to = typed.create && protocol == "sqs" ? `${subscription.queue}` : "";
+      const queue = await findQueue(topic, { ...typed, to }, "to");
+      const dlq = await findQueue(topic, typed, "dlq");
+
       // Saving without a change may still be meant to create the queues.
-      const attributes = changed.length ? changed : [["RawMessageDelivery", `${subscription.raw}`]];
-      const input = { SubscriptionArn: `${subscription.arn}`, ...attributeEntries(attributes) };
-      const queue = typed.create && subscription.protocol == "sqs" ? `${subscription.queue}` : "";
-      await requireQueues(prepare, topic, "SetSubscriptionAttributes", input, { queue, dlq: typed.dlq, create: typed.create });
-      return sns(post, topic.account, "SetSubscriptionAttributes", input);
+      const changed = changedAttributes(topic, { ...typed, dlq: dlq.name }, before);
+      const attributes = changed.length ? changed : [["RawMessageDelivery", `${raw}`]];
+      const input = { SubscriptionArn: `${arn}`, ...attributeEntries(attributes) };
+      await createMissing(prepare, topic, "SetSubscriptionAttributes", input, [queue, dlq]);
+
+      if (changed.length) await sns(post, topic.account, "SetSubscriptionAttributes", input);
+      return w.topicNotices.saved;
     },
   });
 }
 
 /** @type {(topic: Api.Topic, subscription: Api.Subscription) => void} */
-export function unsubscribe(topic, { arn, target, type }) {
+export function resendConfirmation({ account, name }, { number, target }) {
+  ask({
+    title: w.confirmation.resend,
+    expect: "selection",
+    body: () => html`<p>${say(w.confirmation.hint, { target })}</p>`,
+    submit: w.confirmation.resend,
+    async run(_, { post }) {
+      await post(path`/topics/${account}/${name}/confirmations`, { number });
+      return w.confirmation.requested;
+    },
+  });
+}
+
+/** @type {(topic: Api.Topic, subscription: Api.Subscription) => void} */
+export function unsubscribe(topic, { arn, target, type, removal }) {
   ask({
     title: say(w.unsubscribe, { name: target }),
-    expect: "selection",
+    expect: { removal: noWorseThan(removal) },
     body: () => html`<p>${type == "webhook" ? w.unsubscribeWebhook : w.unsubscribeQueue}</p>`,
+    consequences: async (current) => removalLines(removal, current),
     danger: true,
     submit: w.remove,
-    run: (_, { post }) => sns(post, topic.account, "Unsubscribe", { SubscriptionArn: arn }),
+    async run(_, { post }) {
+      await sns(post, topic.account, "Unsubscribe", { SubscriptionArn: arn });
+      return say(w.topicNotices.unsubscribed, { name: target });
+    },
   });
 }

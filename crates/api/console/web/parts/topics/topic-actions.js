@@ -1,12 +1,13 @@
 // The dialogs that create and delete a topic, publish a message, and test a message against the subscriptions.
 import { html } from "../../lit/lit-html.js";
-import { go, link, may, page, path } from "../../page.js";
+import { go, link, may, page, path, read } from "../../page.js";
 import { action, button, menu } from "../controls.js";
-import { verdicts } from "./deliveries.js";
-import { ask } from "../dialog.js";
+import { ask, tell } from "../dialog.js";
 import { accountField, area, attributeFields, attributesOf, field } from "../forms/fields.js";
-import { attributeEntries, sns, subscribe } from "./subscription-actions.js";
 import { say, w } from "../words.js";
+import { publishOutcome, verdicts } from "./deliveries.js";
+import { noWorseThan, removalLines, sameRows } from "./removal.js";
+import { attributeEntries, sns, subscribe } from "./subscription-actions.js";
 
 export function createTopic() {
   ask({
@@ -14,20 +15,41 @@ export function createTopic() {
     expect: "creates",
     body: () => html`${accountField()}${field(w.name, "Name", { required: true })}<p class="faint">${w.fifoHint}</p>`,
     submit: w.create,
-    run: ({ account, Name }, { post }) => sns(post, account, "CreateTopic", { Name, ...attributeEntries(Name.endsWith(".fifo") ? [["FifoTopic", "true"]] : []) }),
+    async run({ account, Name }, { post }) {
+      const attributes = attributeEntries(Name.endsWith(".fifo") ? [["FifoTopic", "true"]] : []);
+      const { AlreadyExists } = await sns(post, account, "CreateTopic", { Name, ...attributes });
+      return say(AlreadyExists ? w.topicNotices.exists : w.topicNotices.created, { name: Name });
+    },
   });
 }
 
 /** @type {(topic: Api.Topic) => void} */
 function deleteTopic(topic) {
+  const { account, tenant, name, removal } = topic;
+  const title = say(w.deleteNamed, topic);
+  if (removal.archived_messages != null) {
+    tell(title, html`<p>${say(w.removal.archived, { n: removal.archived_messages })}</p>
+      ${page.params[1] ? "" : html`<p><a class="act" href=${link("topics", [tenant ?? account, name])}>${say(w.archive.of, topic)}</a></p>`}`);
+    return;
+  }
+
+  /** @type {Promise<Api.SubscriptionList>} */
+  const listed = read(path`/topics/${account}/${name}/subscriptions`);
   ask({
-    title: say(w.deleteNamed, topic),
-    expect: "selection",
-    confirm: topic.name,
+    title,
+    expect: listed.then((list) => ({ subscriptions: sameRows(list.subscriptions, "number"), removal: noWorseThan(list.removal) })),
+    async consequences(current) {
+      const list = await listed;
+      const n = list.subscriptions.length;
+      return [n && say(w.removal.subscriptions, { n }), ...removalLines(list.removal, current)];
+    },
+    confirm: name,
     submit: w.delete,
     async run(_, { post }) {
-      await sns(post, topic.account, "DeleteTopic", { TopicArn: topic.arn });
+      await sns(post, account, "DeleteTopic", { TopicArn: topic.arn });
+
       if (page.params[1]) go(link("topics", []), true);
+      return say(w.topicNotices.deleted, topic);
     },
   });
 }
@@ -47,9 +69,10 @@ function messageAttributes(typed) {
 /** @type {(output: { MessageId: string, Deliveries?: Record<string, number> }) => string} */
 function published({ MessageId, Deliveries }) {
   if (!Deliveries) return say(w.publishedAs, { id: MessageId });
-  const { Duplicate, Delivered, Filtered, DeadLettered, Dropped } = Deliveries;
+
+  const { Duplicate, Delivered, Queued, Filtered, DeadLettered, Dropped } = Deliveries;
   const subscriptions = Delivered + Filtered + DeadLettered + Dropped;
-  const outcome = Duplicate ? w.duplicatePublish : say(w.deliveredTo, { delivered: Delivered, subscriptions });
+  const outcome = publishOutcome({ duplicate: Boolean(Duplicate), delivered: Delivered, queued: Queued, subscriptions });
   return say(w.publishedAs, { id: MessageId, outcome });
 }
 
@@ -84,7 +107,7 @@ function tryMessage(topic) {
       const attributes = Object.fromEntries(attributesOf(typed).map(({ name, ...rest }) => [name, rest]));
       /** @type {Api.Matches} */
       const matches = await prepare(path`/topics/${topic.account}/${topic.name}/match`, { body: typed.body || "{}", attributes });
-      return verdicts(matches.subscriptions);
+      return verdicts(matches.subscriptions.map((match) => ({ ...match, queued: match.type == "webhook" })));
     },
   });
 }
