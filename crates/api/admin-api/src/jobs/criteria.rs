@@ -9,6 +9,7 @@ use crate::jobs::wait_filter::WaitFilter;
 use crate::protocol::answer::AdminAnswer;
 use crate::protocol::caller::Caller;
 use crate::protocol::refusals::invalid;
+use crate::protocol::rule::Rule;
 use crate::state::resolver::Resolver;
 
 /// A job filter that has been validated and checked against the caller's permissions.
@@ -63,14 +64,17 @@ impl Criteria {
     /// Rejects the filters `wait=limit` and `wait=paused` for a bulk action.
     ///
     /// The action's `until` timestamp excludes jobs that changed after the operator counted the matches. A job can
-    /// start to match these two filters without changing, so the action could include uncounted jobs.
+    /// start to match these filters without changing, so the action could include uncounted jobs.
     pub(crate) fn require_countable(&self) -> Result<(), AdminAnswer> {
         match self.wait {
-            Some(WaitFilter::Reason(reason @ (WaitReason::Limit | WaitReason::Paused))) => Err(invalid(
+            Some(WaitFilter::Reason(
+                reason @ (WaitReason::Limit | WaitReason::GroupHeld | WaitReason::Paused),
+            )) => Err(invalid(
                 format!("a bulk action cannot select by wait={}", reason.name()),
                 "other jobs could match between the count and the action",
                 "select the queued jobs of the queue instead",
-            )),
+            )
+            .with_rule(&Rule::new("bulk_by_wait"))),
             Some(_) | None => Ok(()),
         }
     }
@@ -98,6 +102,7 @@ pub(crate) fn read<T>(
             rule,
             "correct it, or leave it out",
         )
+        .with_rule(&Rule::new("filter_value").with_value(text).with_detail(rule))
     };
     given(value)
         .map(|text| parse(&text).ok_or_else(|| refuse(&text)))

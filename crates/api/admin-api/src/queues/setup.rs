@@ -2,27 +2,25 @@
 
 use std::collections::BTreeMap;
 
-use admin_model::english::counted;
 use admin_model::queues::setup::{self, DeadLetterTarget, SetupAction, SetupCall, SetupGoal};
 use admin_model::queues::{QueueOutcome, SetupOutcome};
 use broker::{Broker, BrokerError};
 use queue_core::QueueError;
 use serde_json::{Map, Value, json};
 use sqs_api::SqsApi;
-use types::limits::MAX_RECEIVE_COUNT;
+use types::limits::{MAX_RECEIVE_COUNT, QUEUE_NAME_BYTES_MAX};
 use types::{QueueKey, TenantId};
 
 use crate::protocol::answer::AdminAnswer;
 use crate::protocol::refusals::{invalid_field, refused};
 use crate::protocol::request_context::RequestContext;
+use crate::protocol::rule::Rule;
 use crate::state::account_calls::call_sqs;
-use crate::state::audit_log::{AuditLog, AuditNote};
+use crate::state::audit_log::AuditLog;
 use crate::state::resolver::Resolver;
 use crate::state::server_state::{FromState, ServerState};
 
 const DEAD_LETTER_FIELD: &str = "/dead_letter_queue";
-/// Maximum length of an attribute's value in an audit note. Longer values, such as policies, are only named.
-const NOTED_VALUE_BYTES_MAX: usize = 64;
 
 /// Service that creates and changes queues for an operator.
 #[derive(Debug, Clone)]
@@ -71,6 +69,7 @@ impl QueueSetup {
             return match max_receives {
                 Some(_) => Err(wrong_field(
                     DEAD_LETTER_FIELD,
+                    &Rule::new("required"),
                     "a maximum of receives needs a dead-letter queue",
                 )),
                 None => Ok(None),
@@ -80,9 +79,10 @@ impl QueueSetup {
         let Some(max_receives) = max_receives.filter(|count| MAX_RECEIVE_COUNT.contains(count)) else {
             let got = max_receives.map_or_else(|| "none".to_owned(), |count| count.to_string());
             let (least, most) = MAX_RECEIVE_COUNT.into_inner();
-            let rule =
+            let message =
                 format!("a dead-letter queue needs a maximum of {least} to {most} receives, got {got}");
-            return Err(wrong_field("/max_receives", &rule));
+            let rule = Rule::new("range").with_range(&MAX_RECEIVE_COUNT);
+            return Err(wrong_field("/max_receives", &rule, &message));
         };
 
         let mut name = self
@@ -90,8 +90,9 @@ impl QueueSetup {
             .name_in(&context.caller, key.tenant, given, Some(DEAD_LETTER_FIELD))?;
         let mut exists = self.exists(key.tenant, &name).await?;
         if !exists {
+            let rule = Rule::new("dead_letter_name").with_max(QUEUE_NAME_BYTES_MAX);
             name = setup::dead_letter_name(key.name.as_str(), &name)
-                .map_err(|rule| wrong_field(DEAD_LETTER_FIELD, &rule))?;
+                .map_err(|message| wrong_field(DEAD_LETTER_FIELD, &rule, &message))?;
             exists = self.exists(key.tenant, &name).await?;
         }
 
@@ -121,13 +122,8 @@ impl QueueSetup {
         context.caller.check_sqs(SetupAction::Change.name(), &input)?;
 
         for call in setup::plan(goal, name, attributes, dead_letters.as_ref()) {
-            let is_comparison =
-                goal == SetupGoal::CreateAgain && call.action == SetupAction::Create && call.queue == name;
-            self.call(context, key.tenant, call.clone()).await?;
-
-            if !call.is_dry_run && !is_comparison {
-                self.note(context, key.tenant, &call).await?;
-            }
+            let called = self.call(context, key.tenant, call);
+            self.audit.record(&context.caller, called).await??;
         }
 
         Ok(SetupOutcome {
@@ -166,50 +162,16 @@ impl QueueSetup {
             .await
             .map(drop)
     }
-
-    async fn note(
-        &self,
-        context: &RequestContext,
-        tenant: TenantId,
-        call: &SetupCall,
-    ) -> Result<(), AdminAnswer> {
-        let note = AuditNote {
-            action: match call.action {
-                SetupAction::Create => "queue.create",
-                SetupAction::Change => "queue.set",
-            },
-            target: &format!("{tenant}/{}", call.queue),
-            detail: &values(call),
-        };
-        self.audit.note(&context.caller, note).await
-    }
-}
-
-/// Lists the values that a call sets, for the audit log.
-fn values(call: &SetupCall) -> String {
-    let mut values = Vec::new();
-    for (name, value) in &call.attributes {
-        values.push(match value.as_str().unwrap_or_default() {
-            "" => format!("{name} removed"),
-            text if text.len() > NOTED_VALUE_BYTES_MAX => format!("{name} set"),
-            text => format!("{name} {text}"),
-        });
-    }
-
-    if let Some(target) = &call.dead_letters {
-        let receives = counted(target.max_receives, "receive");
-        values.push(format!("dead-letter queue {} after {receives}", target.name));
-    }
-    values.join(", ")
 }
 
 /// Builds the error for a body field that breaks `rule`.
-pub(crate) fn wrong_field(field: &str, rule: &str) -> AdminAnswer {
+pub(crate) fn wrong_field(field: &str, rule: &Rule, message: &str) -> AdminAnswer {
     let cause = format!("the field {field} is not valid");
     invalid_field(
         field,
-        rule,
+        message,
         cause,
         "correct the field, then send the request again",
     )
+    .with_rule(rule)
 }

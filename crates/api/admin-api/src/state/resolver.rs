@@ -15,6 +15,7 @@ use crate::protocol::answer::{AdminAnswer, AdminError};
 use crate::protocol::caller::Caller;
 use crate::protocol::refusals::{invalid, invalid_field, nearest, not_found, refused};
 use crate::protocol::request_context::RequestContext;
+use crate::protocol::rule::Rule;
 use crate::state::server_state::{FromState, ServerState};
 
 /// Service that resolves the names in a request to accounts and queues.
@@ -94,6 +95,43 @@ impl Resolver {
             }
             Some(_) | None => Ok(address.name),
         }
+    }
+
+    /// Rejects a webhook's URL, in the body field `field`, that is the URL of a queue of this server. A queue has other
+    /// hosts behind a proxy, so the URL of an existing queue of `tenant` is rejected whatever its host is.
+    pub(crate) async fn reject_queue_url(
+        &self,
+        context: &RequestContext,
+        tenant: TenantId,
+        url: &str,
+        field: &str,
+    ) -> Result<(), AdminAnswer> {
+        let url = url.trim();
+        let Some(address) = Address::from_queue(url) else {
+            return Ok(());
+        };
+
+        let base = self.core.options().base_url(&context.host);
+        let has_own_host = url.starts_with(&format!("{base}/"));
+        let is_queue = match address.account.map(str::parse::<TenantId>) {
+            None | Some(Ok(_)) if has_own_host => true,
+            Some(Ok(account)) if account == tenant => match address.name.parse() {
+                Ok(name) => self.broker.find_queue(QueueKey { tenant, name }).await.is_ok(),
+                Err(_) => false,
+            },
+            None | Some(_) => false,
+        };
+        if !is_queue {
+            return Ok(());
+        }
+
+        let name = address.name;
+        Err(invalid_field(
+            field,
+            format!("a webhook cannot have the URL of a queue; subscribe the queue {name} instead"),
+            "a queue's URL takes SQS actions, not the requests of a webhook",
+            format!("holdfast sub create TOPIC {name}"),
+        ))
     }
 
     /// Reads a filter by account together with a filter by queue. Returns both, with the account of the queue's URL or
@@ -219,10 +257,11 @@ fn other_account(tenant: TenantId, account: &str, field: Option<&str>) -> AdminA
     let cause = "a request is about the queues and topics of one account";
     let hint = "check the account, or give only the name";
 
-    match field {
+    let error = match field {
         Some(field) => invalid_field(field, message, cause, hint),
         None => invalid(message, cause, hint),
-    }
+    };
+    error.with_rule(&Rule::new("other_account").with_value(account))
 }
 
 fn no_dropped_messages(account: &str) -> AdminAnswer {
