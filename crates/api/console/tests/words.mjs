@@ -1,6 +1,6 @@
 // Fails if a translation has other keys or placeholders than the English text, or if two subjects define the same key.
 // English has no templates for findings, so the translations of these are compared with each other.
-// Also fails if a noun after a count has no plural forms, or if a rule of the server has no sentence.
+// Also fails if a noun after a count has no plural forms, or if a rule or an audited action of the server has no words.
 // ESLint finds a key that one file defines twice.
 import assert from "node:assert/strict";
 import { readFileSync, readdirSync } from "node:fs";
@@ -70,4 +70,12 @@ const { errors } = await load("en/errors.js");
 for (const file of readdirSync(server, { recursive: true }).filter((name) => name.endsWith(".rs"))) {
   const rules = readFileSync(new URL(file, server), "utf8").matchAll(/(?:\bRule::new\(|\bstated\(|\b(?:Quota|QueueError)::\w+,)\s*"([a-z_]+)"/g);
   for (const [, rule] of rules) assert.ok(rule in errors, `errors.js has no sentence for the rule ${rule} of ${file}`);
+}
+
+const sourceOf = (file) => readFileSync(new URL(file, server), "utf8");
+const [, listed] = /const ACTIONS: .*? = &\[(.*?)\];/s.exec(sourceOf("../../admin-model/src/accounts/audit.rs"));
+const { notes } = await load("en/server.js");
+for (const source of [listed, sourceOf("actions/catalog.rs")]) {
+  const codes = source.match(/(?<=")[a-z]+\.[a-z_-]+(?=")/g);
+  assert.deepEqual(codes.filter((code) => !(code in notes)), [], "server.js has no name for these actions of the audit log");
 }

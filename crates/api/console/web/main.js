@@ -2,6 +2,7 @@ import { start } from "./frame.js";
 import { accounts } from "./screens/accounts.js";
 import { activity } from "./screens/activity.js";
 import { dropped } from "./screens/dropped.js";
+import { findings } from "./screens/findings.js";
 import { job } from "./screens/job.js";
 import { jobs } from "./screens/jobs.js";
 import { queue } from "./screens/queue.js";
@@ -12,4 +13,4 @@ import { server } from "./screens/server.js";
 import { topic } from "./screens/topic.js";
 import { topics } from "./screens/topics.js";
 
-start([queues, dropped, queue, jobs, job, schedules, queueSchedules, schedule, topics, topic, accounts, server, activity]);
+start([queues, dropped, queue, jobs, job, schedules, queueSchedules, schedule, topics, topic, accounts, server, activity, findings]);

@@ -38,7 +38,12 @@ export function attention(list) {
 
 /** Lists the findings of one queue, if it has any. @type {(queue: Api.QueueDetails) => View} */
 export function findingsOf({ findings }) {
-  return findings?.length ? section(w.needsAttention, html`<ul class="findings">${findings.map(row)}</ul>`) : "";
+  return findings?.length ? section(w.needsAttention, findingList(findings)) : "";
+}
+
+/** @type {(findings: Api.Finding[]) => View} */
+export function findingList(findings) {
+  return html`<ul class="findings">${findings.map(row)}</ul>`;
 }
 
 /** @type {(finding: Api.Finding) => View} */
@@ -59,8 +64,12 @@ function subjectName({ account, tenant, queue, topic, node, partition, shard }) 
   return topic ?? queue ?? node ?? shard ?? tenant ?? account ?? (partition == null ? w.tabs.server : `${w.partition} ${partition}`);
 }
 
-/** Links to the screen with a finding's details, unless that screen is open. @type {(finding: Api.Finding) => View} */
-function pageLink({ code, page: target }) {
+/**
+ * Links to the findings that a line merges, or else to the screen with the finding's details, unless that screen is open.
+ * @type {(finding: Api.Finding) => View}
+ */
+function pageLink({ code, total, page: target }) {
+  if (total > 1) return html`<a class="act" href=${link("findings", [], { code, tenant: page.query.tenant })}>${say(w.listAll, { total })}</a>`;
   if (!target) return "";
   const address = link(target.screen, target.names, target.query);
   return address == location.pathname ? "" : html`<a class="act" href=${address}>${linkLabel(code, target)}</a>`;
@@ -103,7 +112,6 @@ function translate(template, finding) {
   const sentence = say(template, {
     ...finding,
     ...subject,
-    queue: url ?? subject.queue,
     ...credential,
     ...sizes,
     seconds: finding.seconds_left,
@@ -115,6 +123,6 @@ function translate(template, finding) {
     why: word(w.lossCauses, finding.loss),
   });
 
-  // A finding about a webhook's own queue is worded for any queue.
-  return url && subject.queue ? `${say(w.aboutWebhook, { url })} ${sentence}` : sentence;
+  // Most templates are worded for any queue, and do not name a webhook.
+  return url && !template.includes("{url}") ? `${say(w.aboutWebhook, { url })} ${sentence}` : sentence;
 }

@@ -1,6 +1,7 @@
 import { html } from "../lit/lit-html.js";
 import { go, link, path } from "../page.js";
 import { newKey } from "../parts/accounts/access-keys.js";
+import { newAccount } from "../parts/accounts/account-actions.js";
 import { spark } from "../parts/chart.js";
 import { action, button, chip, empty, narrow, pager, search, section, sums, tabs } from "../parts/controls.js";
 import { ask } from "../parts/dialog.js";
@@ -9,7 +10,6 @@ import { attention, outlook } from "../parts/findings.js";
 import { needsAccount } from "../parts/first-steps.js";
 import { table } from "../parts/table.js";
 import { count, rate, say, span, w } from "../parts/words.js";
-import { newAccount } from "./accounts.js";
 
 const PAGE = 50;
 

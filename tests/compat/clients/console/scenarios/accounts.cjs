@@ -17,8 +17,10 @@ visit("an account is made, limited, and given a key that is shown once and revok
   await page.submit("Create");
   await page.choose("Edit limits…", account);
   await page.field("Queues").fill("7");
+  await api.call("PATCH", "/tenants/games", { quotas: { messages: 900 } });
   await page.submit("Save");
   await page.sees("0 of 7", account);
+  await page.sees("0 of 900", account);
   await page.push("New key", account);
   await page.field("Scopes").fill("send:scores");
   await page.push("Create");
@@ -60,6 +62,45 @@ visit("a key shows its label as text and its last use, and rotation keeps the la
   await page.sees("retired", account);
   assert.equal(await rows.count(), 1);
 }, { failing: /400/ });
+
+visit("the rotation of a key asks for the lifetime, and offers that of the old key", async (page) => {
+  await page.open("/accounts");
+  await page.push("Rotate…", page.role("row", /checkout service/));
+  const lifetime = page.field("The new key expires after (days)");
+  assert.equal(await lifetime.inputValue(), "12");
+  await lifetime.fill("1");
+  await page.push("Rotate", page.dialog);
+  await page.sees("longer than the grace period", page.dialog);
+  await assertGoodDialog(page);
+
+  await lifetime.fill("90");
+  await page.push("Rotate", page.dialog);
+  const [, id] = /ID=(\S+)/.exec(await page.locator("dialog pre").innerText());
+  const { keys } = await api.call("GET", "/tenants/shop/keys");
+  assert.equal(keys.find((key) => key.access_key_id == id).lifetime_seconds, 90 * 86400);
+}, { failing: /400/ });
+
+visit("the audit log has pages and accounts, and an operation shows where it stopped", async (page) => {
+  const games = api.account("200000000003");
+  for (const QueueName of ["scores", "old-scores"]) await games.sqs("CreateQueue", { QueueName });
+  for (let n = 0; n < 100; n++) await games.sqs("SetQueueAttributes", { QueueUrl: "scores", Attributes: { VisibilityTimeout: `${100 + n}` } });
+  const Entries = Array.from({ length: 10 }, (_, n) => ({ Id: `${n}`, MessageBody: "score" }));
+  for (let n = 0; n < 10; n++) await games.sqs("SendMessageBatch", { QueueUrl: "scores", Entries });
+  const { until } = await api.call("GET", "/queues/games/scores/sources");
+  await api.call("POST", "/queues/games/scores/messages/move", { until, destination: "old-scores", rate: 1 });
+
+  await page.open("/activity");
+  await page.role("combobox", "Account").selectOption("games");
+  await page.push("Stop", page.rows("Operations"));
+  await page.submit("Stop");
+  await page.sees(/\b\d\d? of 100\s*stopped by dev/, page.role("table", "Operations"));
+  await page.sees("VisibilityTimeout from 198 to 199", page.role("table", "Audit log"));
+
+  await page.sees(/100 of 1\d\d/, page.role("region", "Audit log"));
+  await page.push("Next page");
+  await page.sees("create account", page.rows("Audit log").last());
+  assert.equal(await page.rows("Audit log").filter({ hasNotText: "games" }).filter({ hasText: "queue" }).count(), 0);
+});
 
 visit("a queue shows a URL that works, its ARN, its policy and its exact settings", async (page) => {
   const account = api.account("000000000000");

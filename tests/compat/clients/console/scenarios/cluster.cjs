@@ -2,6 +2,9 @@
 const assert = require("node:assert/strict");
 const { api, eventually, visit } = require("../harness.cjs");
 const { NARROW, assertAccessible, assertFits } = require("../looks.cjs");
+const { playMainFlow } = require("../main_flow.cjs");
+
+playMainFlow();
 
 visit("the Server screen shows all nodes, and hands leadership over", async (page) => {
   const nodes = async () => (await api.call("GET", "/server")).nodes;

@@ -253,7 +253,7 @@ visit("inputs and error messages tell failures apart in the list, on request and
   assert.doesNotMatch(await page.content(), /no locale-0|long long/);
   await page.keyboard.press("g");
   await page.keyboard.press("l");
-  await page.sees(/orders\s+viewed job/, page.role("table", "Audit log"));
+  await page.sees(/orders\s+view job/, page.role("table", "Audit log"));
 });
 
 visit("failing and unsupported jobs are findings that lead to them, and a delayed or long job is none", async (page) => {

@@ -56,6 +56,12 @@ visit("English shows the server's message and age as text", async (page) => {
   const attention = await openWith(page, { findings });
   await page.sees("Group <i>g</i> is {stuck} [here]. And 3 more like this.", attention);
   await page.sees("for ages", attention);
+
+  const listed = page.waitForRequest(/findings\?code=group_blocked/);
+  await page.role("link", "List all 4").click();
+  await listed;
+  await page.sees("Group <i>g</i>");
+  await assertAccessible(page);
 });
 
 visit("a name at the start of an English message keeps its case", async (page) => {
@@ -66,12 +72,13 @@ visit("a name at the start of an English message keeps its case", async (page) =
 });
 
 visit("the server's variant selects the translation, and a variant without one is shown in English", async (page) => {
-  const cases = [{ issuer: "k8s" }, { issuer: "corp", variant: "no_keys" }, { variant: "later" }];
+  const cases = [{ issuer: "k8s" }, { issuer: "corp", variant: "no_keys" }, { variant: "later" }, { code: "undeleted", url: "https://example.com/" }];
   const findings = cases.map((fields) => ({ ...FINDING, code: "issuer_failing", message: "is on fire", ...fields }));
   const attention = await openWith(page, { findings }, "Requiere atención");
   await page.sees("emisor k8s. Sigue usando las últimas.", attention);
   await page.sees("emisor corp. Rechaza sus tokens.", attention);
   await page.sees("Is on fire.", attention);
+  await page.sees("Webhook https://example.com/: Los mensajes se reciben", attention);
 }, { locale: "es" });
 
 // Every translation has the same keys, so one language stands for all.

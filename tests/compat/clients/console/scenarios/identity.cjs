@@ -87,7 +87,7 @@ visit("a role is created, shown with the variables of a pod, and deleted", async
   await page.role("table", "Roles").waitFor({ state: "detached" });
   assert.deepEqual(await roles("shop"), []);
   await page.go("/activity");
-  for (const action of ["created", "deleted"]) await page.role("row", new RegExp(`shop/worker ${action} role`)).waitFor();
+  for (const action of ["create", "delete"]) await page.role("row", new RegExp(`shop/worker ${action} role`)).waitFor();
 }, { failing: /40[01]/ });
 
 visit("an operator for a group is created without a token", async (page) => {
@@ -119,7 +119,7 @@ visit("a group gives its role, the open page comes back, and the audit log names
   await page.push("Pause");
   await page.push("Resume");
   await page.role("link", "Activity").click();
-  await page.role("row", /on-call@example.com \(sre\) shop\/orders paused/).waitFor();
+  await page.role("row", /on-call@example.com \(sre\) shop\/orders pause queue/).waitFor();
   await page.push("on-call@example.com");
   await page.role("menuitem", "Sign out").click();
   await page.role("button", "Sign in with corp").waitFor();
@@ -143,7 +143,7 @@ visit("a person switches between operators, and goes back to the default when on
   await page.push("Pause");
   await page.push("Resume");
   await page.role("link", "Activity").click();
-  await page.role("row", /consultant@example.com \(shop\) shop\/orders paused/).waitFor();
+  await page.role("row", /consultant@example.com \(shop\) shop\/orders pause queue/).waitFor();
   await assertAccessible(page);
   await page.setViewportSize(NARROW);
   await assertFits(page);

@@ -103,7 +103,7 @@ visit("a look at bodies is in Activity, under the operator's name", async (page)
   await page.push("Show bodies");
   await page.sees("card 4111");
   await page.role("link", "Activity").click();
-  await page.role("row", /on-call shop\/orders viewed message bodies 1 message$/, page.role("table", "Audit log")).first().waitFor();
+  await page.role("row", /on-call shop\/orders view message bodies 1 message$/, page.role("table", "Audit log")).first().waitFor();
 }, { failing });
 
 visit("an expired key that still signs requests is a finding, with its command and its account", async (page) => {

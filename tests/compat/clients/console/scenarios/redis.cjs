@@ -1,8 +1,11 @@
 // The console of the second of two instances that share a Redis with two partitions.
 const { api, eventually, visit } = require("../harness.cjs");
 const { NARROW, assertAccessible, assertFits } = require("../looks.cjs");
+const { playMainFlow } = require("../main_flow.cjs");
 
-visit("the Server screen shows both instances and partitions, and a queue is made through the owner", async (page) => {
+playMainFlow();
+
+visit("the Server screen shows both instances and partitions", async (page) => {
   await page.open("/server");
   await page.signIn(api.token);
   await page.sees("Redis, 2 of 2 instances ready");
@@ -12,11 +15,6 @@ visit("the Server screen shows both instances and partitions, and a queue is mad
   await assertAccessible(page);
   await page.setViewportSize(NARROW);
   await assertFits(page);
-  await page.go("/");
-  await page.push("New queue");
-  await page.field("Name").fill("shared");
-  await page.submit("Create");
-  await page.role("heading", "shared").waitFor();
 }, { failing: /401/ });
 
 visit("a banner names the partitions that a list lacks, for as long as it does", async (page) => {

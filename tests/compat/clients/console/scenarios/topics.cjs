@@ -8,7 +8,12 @@ const { fill } = require("../scene.cjs");
 const { shell } = require("../shell.cjs");
 
 const DENY_ALL = '{"Statement":{"Effect":"Deny","Principal":"*","Action":"sqs:SendMessage"}}';
-const receiver = createServer((_, response) => response.writeHead(200, { connection: "close" }).end()).listen(0, "127.0.0.1").unref();
+/** The paths of the requests to the webhooks. The SNS endpoint never confirms, and the other fails. */
+const requested = [];
+const receiver = createServer((request, response) => {
+  requested.push(request.url);
+  response.writeHead(request.url == "/sns" ? 200 : 500, { connection: "close" }).end();
+}).listen(0, "127.0.0.1").unref();
 const rowOf = (page, name) => page.rows("sales").filter({ hasText: name });
 
 async function settingsOf(name) {
@@ -75,17 +80,34 @@ visit("the ARN is copied, and a publish says where it went", async (page) => {
   await page.field("Body").fill('{"note":"urgent"}');
   await page.submit("Publish");
   await page.sees("delivered to 1 of 4", page);
+
+  await page.push("New topic");
+  await page.field("Name").fill("sales");
+  await page.submit("Create");
+  await page.sees("Topic sales already exists.", page);
 }, { permissions: ["clipboard-read", "clipboard-write"] });
 
-visit("a misspelt queue is not subscribed", async (page) => {
+visit("a misspelt queue is not subscribed, and a pasted URL or ARN is a queue", async (page) => {
   await page.open("/topics");
   await page.push("Subscribe…");
-  await page.field("Queue name or webhook URL").fill("biling");
+  await page.field("Queue or webhook URL").fill("biling");
   await eventually(() => page.locator("#queues-to option").allTextContents(), ["billing"]);
   await page.push("Subscribe", page.dialog);
   await page.sees("Queue biling does not exist. Did you mean billing?", page.dialog);
   assert.doesNotMatch(shell("holdfast sub list"), /biling/);
-});
+
+  const account = api.account("000000000000");
+  const { QueueUrl } = await account.sqs("CreateQueue", { QueueName: "pasted" });
+  await page.field("Queue or webhook URL").fill(QueueUrl.replace(account.id, "200000000009"));
+  await page.push("Subscribe", page.dialog);
+  await page.sees("a queue in the topic's account", page.dialog);
+
+  await page.field("Queue or webhook URL").fill(` ${QueueUrl} `);
+  await page.field("Dead-letter queue").fill(account.arn("review"));
+  await page.submit("Subscribe");
+  await page.sees("Subscribed pasted.", page);
+  assert.deepEqual(await settingsOf("pasted"), [null, null, false, "review"]);
+}, { failing: /400/ });
 
 visit("a subscription is edited whole or not at all", async (page) => {
   const [before, nested] = [await settingsOf("billing"), '{"order":{"total":[12]}}'];
@@ -118,22 +140,47 @@ visit("a URL becomes a plain webhook unless an SNS subscription is chosen", asyn
   shell("holdfast topic create signups");
   await page.open("/topics/000000000000/signups");
   await page.push("Subscribe…");
-  await page.field("Queue name or webhook URL").fill(`${hook}/plain`);
+  await page.field("Queue or webhook URL").fill(`${hook}/plain`);
   await page.field("Filter policy").fill('{"kind":["trial"]}');
   await assertGoodDialog(page);
   await page.submit("Subscribe");
 
   await page.push("Subscribe…");
-  await page.field("Queue name or webhook URL").fill(`${hook}/sns`);
+  await page.field("Queue or webhook URL").fill(`${hook}/sns`);
   await page.field("Webhook type").selectOption("SNS subscription");
   await page.submit("Subscribe");
 
   const { subscriptions } = await api.call("GET", "/topics/000000000000/signups/subscriptions");
   const filters = Object.fromEntries(subscriptions.map(({ protocol, filter }) => [protocol, filter]));
   assert.deepEqual(filters, { webhook: '{"kind":["trial"]}', http: null });
-  await page.open("/topics");
-  shell("holdfast topic delete signups --yes");
+
+  await page.push("Resend confirmation…");
+  await page.submit("Resend confirmation");
+  await eventually(() => requested.filter((path) => path == "/sns").length, 2);
 });
+
+visit("a webhook shows its real state, and its topic's deletion names the waiting messages", async (page) => {
+  const { subscriptions } = await api.call("GET", "/topics/000000000000/signups/subscriptions");
+  await api.call("POST", `/queues/000000000000/${subscriptions.find(({ protocol }) => protocol == "webhook").queue}/pause`);
+  await page.open("/topics/000000000000/signups");
+  await page.choose("Publish…");
+  await page.field("Body").fill("ann");
+  await page.field("Attribute").fill("kind");
+  await page.field("Value").first().fill("trial");
+  await page.submit("Publish");
+  await page.sees(/^Published .*: queued for 1 of 1$/, page);
+  await page.sees("queue paused · 1 waiting");
+
+  await page.choose("Delete…");
+  await page.sees("1 message that waits for a webhook", page.dialog);
+  shell("holdfast topic publish signups bob --attr kind=trial");
+  await page.field("Type signups to confirm").fill("signups");
+  await page.push("Delete", page.dialog);
+  await page.sees("2 messages that wait for a webhook", page.dialog);
+  await assertGoodDialog(page);
+  await page.submit("Delete");
+  await page.sees("Deleted topic signups.", page);
+}, { failing: /404|412/ });
 
 test("the demo scene fills the server", () => fill(api, { minutes: 1, share: 0.02 }));
 
@@ -142,7 +189,7 @@ visit("a message is tried on a topic without being published", async (page) => {
   const published = async () => (await api.call("GET", "/topics?text=order-events")).topics[0].published_total;
   await page.open("/topics");
   await page.push("Subscribe…", topic);
-  await page.field("Queue name or webhook URL").fill("reminders");
+  await page.field("Queue or webhook URL").fill("reminders");
   await page.field("Filter policy").fill('{"kind":["<b>late</b>"]}');
   await assertGoodDialog(page);
   await page.submit("Subscribe");
@@ -158,7 +205,7 @@ visit("a message is tried on a topic without being published", async (page) => {
   assert.equal(await published(), 0);
 });
 
-visit("a replay shows its count before it starts", async (page) => {
+visit("a replay offers the archive's start and shows its count, and a shorter retention shows what it deletes", async (page) => {
   shell("holdfast topic create ledger");
   await page.open("/topics/000000000000/ledger");
   await page.push("Turn on…");
@@ -168,7 +215,9 @@ visit("a replay shows its count before it starts", async (page) => {
   shell(`holdfast sub create ledger books --create
     holdfast topic publish ledger first`);
   await page.push("Replay…");
-  await page.field("Start").fill("earliest");
+  await page.field("Start").fill("1h");
+  await page.push("Count messages", page.dialog);
+  await page.push(/^Start with the archive, at /, page.dialog);
   await page.push("Count messages", page.dialog);
   await page.getByText("1 message will be replayed.").waitFor();
   const { archive } = await api.call("GET", "/topics/000000000000/ledger/subscriptions");
@@ -180,4 +229,12 @@ visit("a replay shows its count before it starts", async (page) => {
   await page.sees("replay done");
   const after = await api.call("GET", "/topics/000000000000/ledger/subscriptions");
   assert.equal(after.archive.replays[0].total, 1);
-});
+
+  await api.advance(120);
+  await page.push(/^(Change|Edit)…$/, page.role("region", "Archive"));
+  await page.field("Retention").fill("1m");
+  await page.push("Save");
+  await page.sees("2 archived messages are deleted.", page);
+  await page.submit("Shorten to 1m");
+  await page.sees("The archive keeps messages for 1 min.", page);
+}, { failing: /400/ });

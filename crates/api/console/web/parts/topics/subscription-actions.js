@@ -219,7 +219,7 @@ export function resendConfirmation({ account, name }, { number, target }) {
   ask({
     title: w.confirmation.resend,
     expect: "selection",
-    body: () => html`<p>${say(w.confirmation.hint, { target })}</p>`,
+    body: () => html`<p>${say(w.confirmation.hint, { name: target })}</p>`,
     submit: w.confirmation.resend,
     async run(_, { post }) {
       await post(path`/topics/${account}/${name}/confirmations`, { number });

@@ -80,14 +80,18 @@ fn ten_thousand_queues_are_paged_sorted_and_filtered() -> Result<()> {
 }
 
 #[test]
-fn a_follower_shows_its_cluster_and_hands_leadership_over() -> Result<()> {
+fn a_follower_performs_actions_hands_leadership_over_and_reports_a_lost_majority() -> Result<()> {
     let mut trio = Trio::form_from(&with_token(), |_, launch| launch)?;
     let follower = (trio.leader()? + 1) % trio.nodes.len();
-    run("cluster.cjs", &mut trio.nodes[follower], Some(TOKEN))
+    let mut node = trio.nodes.remove(follower);
+    run("cluster.cjs", &mut node, Some(TOKEN))?;
+
+    trio.nodes.iter_mut().try_for_each(Server::kill)?;
+    run("cluster/no_majority.cjs", &mut node, Some(TOKEN))
 }
 
 #[test]
-fn an_instance_over_redis_shows_itself_the_owner_and_the_partitions() -> Result<()> {
+fn an_instance_over_redis_performs_actions_and_shows_the_owner_and_the_partitions() -> Result<()> {
     let redis = Redis::start(&[])?;
     let launch = with_token().variable("HOLDFAST_REDIS_URL", &redis.url());
     let owner = Server::start(launch.clone())?;
