@@ -86,8 +86,8 @@ visit("the audit log has pages and accounts, and an operation shows where it sto
   for (let n = 0; n < 100; n++) await games.sqs("SetQueueAttributes", { QueueUrl: "scores", Attributes: { VisibilityTimeout: `${100 + n}` } });
   const Entries = Array.from({ length: 10 }, (_, n) => ({ Id: `${n}`, MessageBody: "score" }));
   for (let n = 0; n < 10; n++) await games.sqs("SendMessageBatch", { QueueUrl: "scores", Entries });
-  const { until } = await api.call("GET", "/queues/games/scores/sources");
-  await api.call("POST", "/queues/games/scores/messages/move", { until, destination: "old-scores", rate: 1 });
+  const { incarnation, until } = await api.call("GET", "/queues/games/scores/sources");
+  await api.call("POST", "/queues/games/scores/messages/move", { incarnation, until, destination: "old-scores", rate: 1 });
 
   await page.open("/activity");
   await page.role("combobox", "Account").selectOption("games");
