@@ -93,7 +93,7 @@ visit("the audit log has pages and accounts, and an operation shows where it sto
   await page.role("combobox", "Account").selectOption("games");
   await page.push("Stop", page.rows("Operations"));
   await page.submit("Stop");
-  await page.sees(/\b\d\d? of 100\s*stopped by dev/, page.role("table", "Operations"));
+  await page.role("row", / \d\d? of 100 stopped by dev/, page.role("table", "Operations")).waitFor();
   await page.sees("VisibilityTimeout from 198 to 199", page.role("table", "Audit log"));
 
   await page.sees(/100 of 1\d\d/, page.role("region", "Audit log"));

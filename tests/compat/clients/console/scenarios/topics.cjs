@@ -178,6 +178,9 @@ visit("a webhook shows its real state, and its topic's deletion names the waitin
   await page.push("Delete", page.dialog);
   await page.sees("2 messages that wait for a webhook", page.dialog);
   await assertGoodDialog(page);
+
+  shell("holdfast topic publish signups eve --attr kind=trial");
+  await page.field("Include messages that arrive until I confirm").check();
   await page.submit("Delete");
   await page.sees("Deleted topic signups.", page);
 }, { failing: /404|412/ });
@@ -231,7 +234,7 @@ visit("a replay offers the archive's start and shows its count, and a shorter re
   assert.equal(after.archive.replays[0].total, 1);
 
   await api.advance(120);
-  await page.push(/^(Change|Edit)…$/, page.role("region", "Archive"));
+  await page.push("Edit retention…");
   await page.field("Retention").fill("1m");
   await page.push("Save");
   await page.sees("2 archived messages are deleted.", page);

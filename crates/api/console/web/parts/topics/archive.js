@@ -5,7 +5,7 @@ import { action, facts, flagged, section } from "../controls.js";
 import { ask } from "../dialog.js";
 import { check, field } from "../forms/fields.js";
 import { language, say, time, w, word } from "../words.js";
-import { sameRows } from "./removal.js";
+import { NO_REMOVAL, sameRows } from "./removal.js";
 
 /** The units in which a retention is typed, largest first. @type {[string, number][]} */
 const UNITS = [["d", 86_400], ["h", 3600], ["m", 60]];
@@ -64,7 +64,7 @@ function editArchive(topic, archive) {
 
 /** @type {(topic: Api.Topic, archive: Api.TopicArchive) => void} */
 function deleteArchive(topic, { messages, retention_seconds }) {
-  const { ended_replays } = topic.removal;
+  const { ended_replays } = topic.removal ?? NO_REMOVAL;
   ask({
     title: say(w.archive.of, topic),
     body: () => html`<p>${w.archive.turnOffHint}</p>`,

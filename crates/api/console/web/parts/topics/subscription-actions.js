@@ -4,7 +4,7 @@ import { path, read, withQuery } from "../../page.js";
 import { ask } from "../dialog.js";
 import { check, field, jsonArea, select } from "../forms/fields.js";
 import { say, w } from "../words.js";
-import { noWorseThan, removalLines } from "./removal.js";
+import { NO_REMOVAL, arrivalsField, noWorseThan, removalLines, withArrivals } from "./removal.js";
 
 /** @typedef {{ name: string, isMissing?: boolean, attributes?: Values }} NamedQueue */
 
@@ -14,9 +14,9 @@ const SUGGEST_AFTER_MILLIS = 120;
 /** Maximum length of a filter in a condition, which must fit into a request header. */
 const CONFIRMED_FILTER_MAX = 1000;
 
-/** @type {(post: Post, account: string, action: string, input: object) => Promise<never>} */
-export function sns(post, account, action, input) {
-  return post(path`/tenants/${account}/sns/${action}`, input);
+/** @type {(post: Post, account: string, action: string, input: object, alsoExpected?: Expected) => Promise<never>} */
+export function sns(post, account, action, input, alsoExpected) {
+  return post(path`/tenants/${account}/sns/${action}`, input, alsoExpected);
 }
 
 /**
@@ -61,7 +61,7 @@ function suggest(topic, input) {
     if (input.value != like) return;
 
     const options = (found?.names ?? []).map((name) => new Option(name, name));
-    if (found && found.total > options.length) options.push(new Option(w.moreFound, like || " "));
+    if ((found?.total ?? 0) > options.length) options.push(new Option(w.moreFound, like || " "));
     input.list?.replaceChildren(...options);
   }, SUGGEST_AFTER_MILLIS);
 }
@@ -229,16 +229,16 @@ export function resendConfirmation({ account, name }, { number, target }) {
 }
 
 /** @type {(topic: Api.Topic, subscription: Api.Subscription) => void} */
-export function unsubscribe(topic, { arn, target, type, removal }) {
+export function unsubscribe(topic, { arn, target, type, removal = NO_REMOVAL }) {
   ask({
     title: say(w.unsubscribe, { name: target }),
     expect: { removal: noWorseThan(removal) },
-    body: () => html`<p>${type == "webhook" ? w.unsubscribeWebhook : w.unsubscribeQueue}</p>`,
+    body: () => html`<p>${type == "webhook" ? w.unsubscribeWebhook : w.unsubscribeQueue}</p>${arrivalsField(removal)}`,
     consequences: async (current) => removalLines(removal, current),
     danger: true,
     submit: w.remove,
-    async run(_, { post }) {
-      await sns(post, topic.account, "Unsubscribe", { SubscriptionArn: arn });
+    async run(typed, { post }) {
+      await sns(post, topic.account, "Unsubscribe", { SubscriptionArn: arn }, withArrivals(typed));
       return say(w.topicNotices.unsubscribed, { name: target });
     },
   });

@@ -6,7 +6,7 @@ import { ask, tell } from "../dialog.js";
 import { accountField, area, attributeFields, attributesOf, field } from "../forms/fields.js";
 import { say, w } from "../words.js";
 import { publishOutcome, verdicts } from "./deliveries.js";
-import { noWorseThan, removalLines, sameRows } from "./removal.js";
+import { NO_REMOVAL, arrivalsField, noWorseThan, removalLines, sameRows, withArrivals } from "./removal.js";
 import { attributeEntries, sns, subscribe } from "./subscription-actions.js";
 
 export function createTopic() {
@@ -25,7 +25,7 @@ export function createTopic() {
 
 /** @type {(topic: Api.Topic) => void} */
 function deleteTopic(topic) {
-  const { account, tenant, name, removal } = topic;
+  const { account, tenant, name, removal = NO_REMOVAL } = topic;
   const title = say(w.deleteNamed, topic);
   if (removal.archived_messages != null) {
     tell(title, html`<p>${say(w.removal.archived, { n: removal.archived_messages })}</p>
@@ -37,16 +37,17 @@ function deleteTopic(topic) {
   const listed = read(path`/topics/${account}/${name}/subscriptions`);
   ask({
     title,
-    expect: listed.then((list) => ({ subscriptions: sameRows(list.subscriptions, "number"), removal: noWorseThan(list.removal) })),
+    expect: listed.then((list) => ({ subscriptions: sameRows(list.subscriptions, "number"), removal: noWorseThan(list.removal ?? removal) })),
+    body: () => arrivalsField(removal),
     async consequences(current) {
       const list = await listed;
       const n = list.subscriptions.length;
-      return [n && say(w.removal.subscriptions, { n }), ...removalLines(list.removal, current)];
+      return [n && say(w.removal.subscriptions, { n }), ...removalLines(list.removal ?? removal, current)];
     },
     confirm: name,
     submit: w.delete,
-    async run(_, { post }) {
-      await sns(post, account, "DeleteTopic", { TopicArn: topic.arn });
+    async run(typed, { post }) {
+      await sns(post, account, "DeleteTopic", { TopicArn: topic.arn }, withArrivals(typed));
 
       if (page.params[1]) go(link("topics", []), true);
       return say(w.topicNotices.deleted, topic);
