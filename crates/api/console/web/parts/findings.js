@@ -35,7 +35,12 @@ export function attention(list) {
 
 /** Lists the findings of one queue, if it has any. @type {(queue: Api.QueueDetails) => View} */
 export function findingsOf({ findings }) {
-  return findings?.length ? section(w.needsAttention, html`<ul class="findings">${findings.map(row)}</ul>`) : "";
+  return findings?.length ? section(w.needsAttention, findingList(findings)) : "";
+}
+
+/** @type {(findings: Api.Finding[]) => View} */
+export function findingList(findings) {
+  return html`<ul class="findings">${findings.map(row)}</ul>`;
 }
 
 /** @type {(finding: Api.Finding) => View} */
@@ -56,8 +61,12 @@ function subjectName({ account, tenant, queue, topic, node, partition, shard }) 
   return topic ?? queue ?? node ?? shard ?? tenant ?? account ?? (partition == null ? w.tabs.server : `${w.partition} ${partition}`);
 }
 
-/** Links to the screen with a finding's details, unless that screen is open. @type {(finding: Api.Finding) => View} */
-function pageLink({ code, page: target }) {
+/**
+ * Links to the findings that a line merges, or else to the screen with the finding's details, unless that screen is open.
+ * @type {(finding: Api.Finding) => View}
+ */
+function pageLink({ code, total, page: target }) {
+  if (total > 1) return html`<a class="act" href=${link("findings", [], { code, tenant: page.query.tenant })}>${say(w.listAll, { total })}</a>`;
   if (!target) return "";
   const address = link(target.screen, target.names, target.query);
   return address == location.pathname ? "" : html`<a class="act" href=${address}>${linkLabel(code, target)}</a>`;
@@ -95,9 +104,9 @@ function describe(finding) {
 
 /** @type {(template: string, finding: Api.Finding) => string} */
 function translate(template, finding) {
-  const { code, limit, subject, credential, count, schedules } = finding;
+  const { code, limit, subject, credential, count, schedules, url } = finding;
   const sizes = limit == "bytes" || code == "memory_low" ? { used: bytes(finding.used), max: bytes(finding.max) } : {};
-  return say(template, {
+  const sentence = say(template, {
     ...finding,
     ...subject,
     ...credential,
@@ -110,4 +119,7 @@ function translate(template, finding) {
     more: schedules && (Number(count) - schedules.length || null),
     why: word(w.lossCauses, finding.loss),
   });
+
+  // Most templates are worded for any queue, and do not name a webhook.
+  return url && !template.includes("{url}") ? `${say(w.aboutWebhook, { url })} ${sentence}` : sentence;
 }

@@ -1,6 +1,7 @@
 import { html } from "../lit/lit-html.js";
 import { link } from "../page.js";
-import { newKey } from "../parts/access-keys.js";
+import { newKey } from "../parts/accounts/access-keys.js";
+import { newAccount } from "../parts/accounts/account-actions.js";
 import { spark } from "../parts/chart.js";
 import { action, button, chip, empty, narrow, pager, search, section, sums, tabs } from "../parts/controls.js";
 import { attention } from "../parts/findings.js";
@@ -9,7 +10,6 @@ import { badges, outlook, ownDeadLetters } from "../parts/queues/facts.js";
 import { createQueue } from "../parts/queues/settings.js";
 import { table } from "../parts/table.js";
 import { count, rate, say, span, w } from "../parts/words.js";
-import { newAccount } from "./accounts.js";
 
 const PAGE = 50;
 
