@@ -177,6 +177,8 @@ declare global {
     post: Post;
     /** Sends a POST that is harmless to repeat, without the condition: a dry run, a count, or the creation of a missing queue. */
     prepare: Post;
+    /** Forgets the responses so far, so that the next press sends new requests. For writes that succeeded and changed nothing. */
+    forget(): void;
     /** Shows a line about the progress, and returns whether the dialog is still open. */
     report(line: string): boolean;
   }

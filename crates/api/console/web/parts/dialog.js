@@ -3,9 +3,9 @@ import { html, render } from "../lit/lit-html.js";
 import { page, send } from "../page.js";
 import { button, notify } from "./controls.js";
 import { attempts, isUncertain } from "./forms/attempts.js";
-import { describeChange, withRaisedBounds } from "./forms/conditions.js";
+import { describeChange, withRaisedBounds, withoutBounds } from "./forms/conditions.js";
 import { firstFault, markField } from "./forms/faults.js";
-import { field, inputsOf, valuesOf } from "./forms/fields.js";
+import { check, field, inputsOf, valuesOf } from "./forms/fields.js";
 import { actionFailure, reason, say, w } from "./words.js";
 
 /** Opens a dialog, and returns it with a function that draws its content. @type {(title: string) => [HTMLDialogElement, (view: View) => void]} */
@@ -52,6 +52,8 @@ class ActionDialog {
   #expected;
   /** The values that the server has reported instead of the confirmed ones. @type {Current} */
   #current = {};
+  /** Whether a bound was exceeded, after which the user may act without bounds. */
+  #offersArrivals = false;
   /** @type {Consequences} */
   #consequences = [];
   /** `ended` means that pressing again could only act on something that the user has not confirmed. @type {"loading" | "ready" | "busy" | "ended"} */
@@ -130,11 +132,15 @@ class ActionDialog {
   }
 
   async #run() {
-    const write = this.#attempts(this.#expected);
-    this.#result = await this.#options.run(valuesOf(this.#dialog), {
+    const typed = valuesOf(this.#dialog);
+    const write = this.#attempts(this.#expected && typed.arrivals ? withoutBounds(this.#expected) : this.#expected);
+    this.#result = await this.#options.run(typed, {
       write,
       post: (to, body = {}, alsoExpected) => write("POST", to, body, alsoExpected),
       prepare: (to, body = {}) => send("POST", to, body),
+      forget: () => {
+        this.#attempts = attempts(send);
+      },
       report: (line) => {
         this.#progress = line;
         this.#show();
@@ -170,6 +176,7 @@ class ActionDialog {
     const raised = this.#expected && withRaisedBounds(this.#expected, current);
     if (raised) {
       this.#expected = raised;
+      this.#offersArrivals = true;
       this.#current = { ...this.#current, ...current };
       await this.#loadConsequences();
     } else {
@@ -216,6 +223,7 @@ class ActionDialog {
     this.#dialog.ariaLabel = this.#worded(title);
     this.#draw(html`<form class="form" autocomplete="off" novalidate @submit=${(/** @type {Event} */ event) => this.#submit(event)} @input=${() => this.#edit()}>
       <h2>${this.#worded(title)}</h2>${body?.(typed)}${consequenceList(this.#consequences)}
+      ${this.#offersArrivals ? check(w.changes.arrivals, "arrivals") : ""}
       ${confirm ? field(say(w.typeName, { name: confirm }), "confirm") : ""}
       ${status && html`<p role="status">${status}</p>`}
       ${this.#error && html`<p role="alert" class="critical">${this.#error}</p>`}

@@ -5,13 +5,11 @@ import { action, button, chip, empty, listEnd, pager, search, section, tabs } fr
 import { download } from "./messages/download.js";
 import { bulkButtons, currentTally, filterOf, groupingToggle, matchActions, matchSummary, refreshCount } from "./messages/matches.js";
 import { handleListed, messageDetails } from "./messages/details.js";
-import { DROPPED, handle, loadOperation, unlessMissing, withCounts } from "./messages/disposal.js";
+import { handle, loadOperation, unlessMissing, withCounts } from "./messages/disposal.js";
 import { isRevealed, revealToggle, viewer } from "./reveal.js";
 import { selection } from "./selection.js";
 import { table, unseen } from "./table.js";
 import { bytes, count, say, span, text, time, w, word } from "./words.js";
-
-export { DROPPED };
 
 /** Cached responses that are too costly to request at each refresh, with their key and time. @type {Record<string, [string, number, unknown]>} */
 const kept = {};

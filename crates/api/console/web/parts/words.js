@@ -120,11 +120,13 @@ export const sentence = (template, values) => template.split("*").map((part, i) 
 /** Returns the translation of a server code, or else the code itself. @type {(words: Record<string, string>, code?: string | null) => string} */
 export const word = (words, code) => (code && Object.hasOwn(words, code) ? words[code] : (code ?? "–"));
 
-/** Returns the server's own sentence. A message that starts in lower case names only what failed, and the cause completes it. @param {Fault} fault */
+/** Returns the server's own sentence. @param {Fault} fault */
 function serverSentence({ message = "", cause }) {
-  const parts = /^\p{Lu}|\.$/u.test(message) ? [message] : [message, cause];
-  const joined = parts.filter(Boolean).join(": ").replace(/^jobs\[0\]: /, "");
-  return visible(joined.replace(/^\p{Ll}+(?=[ :]|$)/u, (first) => first[0].toUpperCase() + first.slice(1)).replace(/\.?$/, "."));
+  // A message in lower case names only what failed, unless it quotes the value. The cause then completes or replaces it.
+  const isWhole = !cause || /^\p{Lu}|\.$|, got /u.test(message);
+  const chosen = isWhole ? message : /^\p{Lu}\p{Ll}* |\.$/u.test(cause) ? cause : `${message}, because ${cause}`;
+  const plain = chosen.replace(/^jobs\[0\]: /, "");
+  return visible(plain.replace(/^\p{Ll}+(?=[ :]|$)/u, (first) => first[0].toUpperCase() + first.slice(1)).replace(/\.?$/, "."));
 }
 
 /** Describes why a call failed, in one sentence. The server's hint is omitted, because it is meant for API clients. @type {(fault: Fault) => string} */
@@ -136,12 +138,7 @@ export function reason(fault) {
   // These codes cover many errors, so the server's English is more exact than the console's.
   const isGeneral = language == "en" && !rule && ["not_found", "job_conflict", "too_late"].includes(`${code}`);
   const key = [rule, code].find((name) => name && Object.hasOwn(w.errors, name));
-  if (!key || isGeneral) {
-    // A message in lower case names only what failed, unless it quotes the value. The cause then completes or replaces it.
-    const { message = "", cause } = fault;
-    const isWhole = !cause || /^\p{Lu}|\.$|, got /u.test(message);
-    return serverSentence({ message: isWhole ? message : /^\p{Lu}\p{Ll}* |\.$/u.test(cause) ? cause : `${message}, because ${cause}` });
-  }
+  if (!key || isGeneral) return serverSentence(fault);
   return say(word(w.errors, key), { ...values, detail: language == "en" ? values?.detail : null });
 }
 

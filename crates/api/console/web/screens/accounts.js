@@ -6,7 +6,7 @@ import { LIMITS, accountMenu, newAccount } from "../parts/accounts/account-actio
 import { newOperator, operatorTable } from "../parts/accounts/operators.js";
 import { action, chip, empty, flagged } from "../parts/controls.js";
 import { FIRST_ACCOUNT } from "../parts/first-steps.js";
-import { DROPPED } from "../parts/messages.js";
+import { DROPPED } from "../parts/messages/disposal.js";
 import { bytes, count, exactBytes, rate, say, w } from "../parts/words.js";
 
 /** @typedef {Api.UnmanagedAccount & Partial<Api.Account>} AnyAccount */

@@ -2,7 +2,8 @@
 import { html } from "../lit/lit-html.js";
 import { link, page, path } from "../page.js";
 import { empty, heading, tabs } from "../parts/controls.js";
-import { DROPPED, linkedMessage, loadMessages, messages, moveAllBack, sourceTable } from "../parts/messages.js";
+import { linkedMessage, loadMessages, messages, moveAllBack, sourceTable } from "../parts/messages.js";
+import { DROPPED } from "../parts/messages/disposal.js";
 import { w, word } from "../parts/words.js";
 import { operationTable } from "./activity.js";
 

@@ -211,7 +211,14 @@ visit("settings change, a refusal stays in its dialog, and a queue is protected,
   assert.equal(await page.role("button", "Purge").isDisabled(), true);
   assert.equal(await visible("tuned"), 2);
   await page.field("Type tuned to confirm").fill("tuned");
-  await page.submit("Purge");
+  await page.step("steady sends do not prevent a purge", async () => {
+    await sdk.sendMessage({ ...url("tuned"), MessageBody: "third" });
+    await page.push("Purge", page.dialog);
+    await page.role("dialog", "Purge 3 messages from tuned").waitFor();
+    await page.field("Also drop messages that arrive meanwhile").check();
+    await sdk.sendMessage({ ...url("tuned"), MessageBody: "fourth" });
+    await page.submit("Purge");
+  });
   assert.equal(await visible("tuned"), 0);
 
   await page.choose("Delete…");

@@ -180,7 +180,7 @@ visit("a webhook shows its real state, and its topic's deletion names the waitin
   await assertGoodDialog(page);
 
   shell("holdfast topic publish signups eve --attr kind=trial");
-  await page.field("Include messages that arrive until I confirm").check();
+  await page.field("Also drop messages that arrive meanwhile").check();
   await page.submit("Delete");
   await page.sees("Deleted topic signups.", page);
 }, { failing: /404|412/ });

@@ -27,6 +27,19 @@ export function withRaisedBounds(expected, current) {
   return { ...expected, ...Object.fromEntries(changes) };
 }
 
+/** Returns a part of a condition without its bounds. @type {(expected: unknown) => unknown} */
+function unbounded(expected) {
+  if (typeof expected != "object" || expected == null) return expected;
+  if (Array.isArray(expected)) return expected.map(unbounded);
+  return "at_most" in expected ? undefined : withoutBounds(/** @type {Expected} */ (expected));
+}
+
+/** Returns the condition without its bounds, which steady traffic would exceed at every confirmation. @type {(expected: Expected) => Expected} */
+export function withoutBounds(expected) {
+  const parts = Object.entries(expected).map(([name, part]) => [name, unbounded(part)]);
+  return Object.fromEntries(parts.filter(([, part]) => part !== undefined));
+}
+
 /** Describes the present values of the fields that have changed. @type {(current: Current) => string} */
 export function describeChange(current) {
   const states = { ok: w.changes.states.active, visible: w.visible, in_flight: w.inFlight, delayed: w.delayed, ...w.changes.states, ...w.jobStates };

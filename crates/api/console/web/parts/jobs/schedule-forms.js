@@ -100,7 +100,10 @@ function summaryOf(schedule) {
   return html`<p>${[schedule.kind, schedule.queue, accountOf(schedule)].filter(Boolean).join(" · ")} · ${ruleOf(schedule)}</p>`;
 }
 
-/** Returns the condition that a schedule is as `summaryOf` describes it. @param {Api.ScheduleRow} schedule */
+/**
+ * Returns the condition that a schedule is as `summaryOf` describes it. The revision is left out, because each run changes it.
+ * @param {Api.ScheduleRow} schedule
+ */
 function confirmedSchedule({ cron = null, every_seconds = null, timezone, kind = null }) {
   return { cron, every_seconds, timezone, kind };
 }
@@ -108,12 +111,10 @@ function confirmedSchedule({ cron = null, every_seconds = null, timezone, kind =
 /** @param {Api.ScheduleRow} schedule */
 function runNow(schedule) {
   const id = `${schedule.name}-${newId()}`;
-  const reading = /** @type {Promise<Api.ScheduleDetail>} */ (read(documentOf(schedule)));
 
   ask({
     title: say(w.jobActions.run, { id: schedule.name }),
-    // Only the revision tells whether the input was edited.
-    expect: reading.then(({ revision }) => ({ ...confirmedSchedule(schedule), revision })),
+    expect: confirmedSchedule(schedule),
     body: () => html`${summaryOf(schedule)}<p class="soft">${w.scheduleRunEffect}</p>`,
     submit: w.run,
     run: async (_, { post }) => openSubmitted(accountOf(schedule), id, await post(`${addressOf(schedule)}/run`, { id })),
@@ -124,7 +125,6 @@ function runNow(schedule) {
 function remove(schedule, afterDelete) {
   ask({
     title: say(w.deleteNamed, schedule),
-    // Each run changes the revision, so a frequent schedule could never be deleted with that condition.
     expect: confirmedSchedule(schedule),
     body: () => summaryOf(schedule),
     consequences: [w.scheduleDeleteEffect, w.scheduleJobsStay],

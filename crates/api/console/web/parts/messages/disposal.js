@@ -70,7 +70,7 @@ export function handle(verb, queue, { n, selection, sources, destination, stayin
   }
 
   /** @type {Ask["run"]} */
-  async function run(typed, { post }) {
+  async function run(typed, { post, forget }) {
     /** @type {Api.Handled} */
     const { done, skipped, operation } = await post(`${queuePath(queue)}/messages/${verb}`, {
       ...selection,
@@ -88,6 +88,7 @@ export function handle(verb, queue, { n, selection, sources, destination, stayin
     const result = [report(isDelete, { done, skipped, total: n }), hasInFlight && typed.in_flight && w.disposal.runningJob].filter(Boolean).join(" ");
     if (done) return result;
 
+    forget();
     offersInFlight ||= hasInFlight;
     throw { message: result };
   }

@@ -1,5 +1,4 @@
 // The consequences of deleting a topic, a subscription or an archive, and the conditions that keep them true.
-import { check } from "../forms/fields.js";
 import { say, w } from "../words.js";
 
 /** Maximum number of rows in a condition, which must fit into a request header. */
@@ -16,16 +15,6 @@ export function sameRows(rows, key) {
 /** Returns the condition that a removal destroys no more than the dialog has shown. @type {(removal: Api.Removal) => Expected} */
 export function noWorseThan({ dropped_messages, ended_replays }) {
   return { dropped_messages: { at_most: dropped_messages }, ended_replays: { at_most: ended_replays } };
-}
-
-/** Offers to drop the bound, which could never be confirmed while messages keep arriving for a failing webhook. @param {Api.Removal} removal */
-export function arrivalsField({ dropped_messages }) {
-  return dropped_messages ? check(w.removal.arrivals, "arrivals") : "";
-}
-
-/** Returns the change to a dialog's condition that its `arrivalsField` asks for. @type {(typed: Values) => Expected} */
-export function withArrivals({ arrivals }) {
-  return arrivals ? { removal: undefined } : {};
 }
 
 /** Describes a removal, with the newer numbers if the server has reported any. @type {(shown: Api.Removal, current: Current) => Consequences} */

@@ -4,7 +4,7 @@ import { path, read, withQuery } from "../../page.js";
 import { ask } from "../dialog.js";
 import { check, field, jsonArea, select } from "../forms/fields.js";
 import { say, w } from "../words.js";
-import { NO_REMOVAL, arrivalsField, noWorseThan, removalLines, withArrivals } from "./removal.js";
+import { NO_REMOVAL, noWorseThan, removalLines } from "./removal.js";
 
 /** @typedef {{ name: string, isMissing?: boolean, attributes?: Values }} NamedQueue */
 
@@ -233,12 +233,12 @@ export function unsubscribe(topic, { arn, target, type, removal = NO_REMOVAL }) 
   ask({
     title: say(w.unsubscribe, { name: target }),
     expect: { removal: noWorseThan(removal) },
-    body: () => html`<p>${type == "webhook" ? w.unsubscribeWebhook : w.unsubscribeQueue}</p>${arrivalsField(removal)}`,
+    body: () => html`<p>${type == "webhook" ? w.unsubscribeWebhook : w.unsubscribeQueue}</p>`,
     consequences: async (current) => removalLines(removal, current),
     danger: true,
     submit: w.remove,
-    async run(typed, { post }) {
-      await sns(post, topic.account, "Unsubscribe", { SubscriptionArn: arn }, withArrivals(typed));
+    async run(_, { post }) {
+      await sns(post, topic.account, "Unsubscribe", { SubscriptionArn: arn });
       return say(w.topicNotices.unsubscribed, { name: target });
     },
   });

@@ -6,7 +6,7 @@ import { ask, tell } from "../dialog.js";
 import { accountField, area, attributeFields, attributesOf, field } from "../forms/fields.js";
 import { say, w } from "../words.js";
 import { publishOutcome, verdicts } from "./deliveries.js";
-import { NO_REMOVAL, arrivalsField, noWorseThan, removalLines, sameRows, withArrivals } from "./removal.js";
+import { NO_REMOVAL, noWorseThan, removalLines, sameRows } from "./removal.js";
 import { attributeEntries, sns, subscribe } from "./subscription-actions.js";
 
 export function createTopic() {
@@ -38,7 +38,6 @@ function deleteTopic(topic) {
   ask({
     title,
     expect: listed.then((list) => ({ subscriptions: sameRows(list.subscriptions, "number"), removal: noWorseThan(list.removal ?? removal) })),
-    body: () => arrivalsField(removal),
     async consequences(current) {
       const list = await listed;
       const n = list.subscriptions.length;
@@ -46,8 +45,8 @@ function deleteTopic(topic) {
     },
     confirm: name,
     submit: w.delete,
-    async run(typed, { post }) {
-      await sns(post, account, "DeleteTopic", { TopicArn: topic.arn }, withArrivals(typed));
+    async run(_, { post }) {
+      await sns(post, account, "DeleteTopic", { TopicArn: topic.arn });
 
       if (page.params[1]) go(link("topics", []), true);
       return say(w.topicNotices.deleted, topic);

@@ -139,6 +139,7 @@ export default {
     nothingDone: "Nothing was done, because this has changed since the dialog opened.",
     notSwitched: "Nothing was done, because the page was out of date.",
     confirmAgain: "Confirm again to include them.",
+    arrivals: "Also drop messages that arrive meanwhile",
     fields: {
       state: "Its state is now “{value}”.",
       epoch: "It was replayed.",
@@ -164,7 +165,6 @@ export default {
       filter: "Its filter was edited.",
       label: "Its label was edited.",
       expires: "It was rotated.",
-      revision: "It was edited, or has run.",
       attributes: "It was edited.",
       waiting_for: "It now waits for something else.",
     },

@@ -201,7 +201,7 @@ export default {
     ends_sleep: "The sleep[ “{name}”] ends early, and the workflow continues.",
     times_out_signal: "The wait for the signal[ “{name}”] ends as timed out, and a later signal is rejected.",
     times_out_message: "The wait for a message[ on “{name}”] ends as timed out, without a message.",
-    times_out_select: "The wait for the first event[ of “{name}”] ends as timed out, without any of them.",
+    times_out_select: "The wait[ for any of “{name}”] ends as timed out, and the workflow receives no event.",
     times_out_children: "The wait for its children[ “{name}”] ends as timed out, although they have not all finished.",
   },
   timeoutIsFinal: "The workflow handles the timeout or fails. This cannot be undone.",

@@ -17,7 +17,6 @@ export default {
     lost: "{n} {n|message that waits|messages that wait} for a webhook will be lost for good.",
     kept: "{n} {n|message that waits|messages that wait} for a webhook will not be sent. The account's dropped messages keep {n|it|them} for {retention_seconds}.",
     replays: "{n} running {n|replay ends|replays end}.",
-    arrivals: "Include messages that arrive until I confirm",
     archived: "This topic has an archive with {n} {n|message|messages}. Turn the archive off before you delete the topic.",
   },
   topicSummary: "{published_per_second} messages/s · {subscriptions} {subscriptions|subscription|subscriptions}",

@@ -139,6 +139,7 @@ export default {
     nothingDone: "No se hizo nada, porque esto cambió desde que se abrió el diálogo.",
     notSwitched: "No se hizo nada, porque la página estaba desactualizada.",
     confirmAgain: "Confirme de nuevo para incluirlos.",
+    arrivals: "Descartar también los mensajes que lleguen mientras tanto",
     fields: {
       state: "Su estado ahora es «{value}».",
       epoch: "Se repitió.",
@@ -164,7 +165,6 @@ export default {
       filter: "Su filtro se ha editado.",
       label: "Su etiqueta se ha editado.",
       expires: "Se ha rotado.",
-      revision: "Se editó o se ha ejecutado.",
       attributes: "Se editó.",
       waiting_for: "Ahora espera otra cosa.",
     },

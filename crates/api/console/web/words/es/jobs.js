@@ -202,7 +202,7 @@ export default {
     ends_sleep: "El temporizador[ «{name}»] termina antes, y el flujo continúa.",
     times_out_signal: "La espera de la señal[ «{name}»] se da por agotada, y una señal posterior se rechaza.",
     times_out_message: "La espera de un mensaje[ en «{name}»] se da por agotada, sin mensaje.",
-    times_out_select: "La espera del primer evento[ de «{name}»] se da por agotada, sin ninguno.",
+    times_out_select: "La espera[ de cualquiera de «{name}»] se da por agotada, y el flujo no recibe ningún evento.",
     times_out_children: "La espera de sus tareas hijas[ «{name}»] se da por agotada, aunque no todas han terminado.",
   },
   timeoutIsFinal: "El flujo gestiona el tiempo agotado o falla. No hay vuelta atrás.",

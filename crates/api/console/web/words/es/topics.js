@@ -18,7 +18,6 @@ export default {
     lost: "Se {n|perderá|perderán} para siempre {n} {n|mensaje que espera|mensajes que esperan} a un webhook.",
     kept: "No se {n|enviará|enviarán} {n} {n|mensaje que espera|mensajes que esperan} a un webhook. {n|Queda|Quedan} {retention_seconds} entre los mensajes descartados de la cuenta.",
     replays: "{n|Termina|Terminan} {n} {n|repetición|repeticiones} en curso.",
-    arrivals: "Incluir los mensajes que lleguen hasta que confirme",
     archived: "Este tema tiene un archivo con {n} {n|mensaje|mensajes}. Desactive el archivo antes de eliminar el tema.",
   },
   topicSummary: "{published_per_second} mensajes/s · {subscriptions} {subscriptions|suscripción|suscripciones}",
