@@ -63,16 +63,18 @@ function subscriberCell(topic, { type, queue, target, raw, state, filter, filter
 
 /**
  * Renders the state, with the failures below. On a phone the cell also holds the totals, because their columns do not fit.
- * @type {(subscription: Api.Subscription, archive?: Api.TopicArchive | null) => View}
+ * @type {(topic: Api.Topic, subscription: Api.Subscription, archive?: Api.TopicArchive | null) => View}
  */
-function stateCell(subscription, archive) {
-  const { state, blocked_by, waiting, refused, last_error, totals } = subscription;
+function stateCell(topic, subscription, archive) {
+  const { type, state, blocked_by, waiting, refused, last_error, totals } = subscription;
   const replay = archive?.replays.find(({ number }) => number == subscription.number);
   const label = say(w.subscriptionState, { name: word(w.subscriptionStates, blocked_by ?? state), waiting: waiting || null });
+  const resend = () => resendConfirmation(topic, subscription);
   const failures = totals?.failures.map((failure) =>
     html`<p class=${LEVELS[failure.result]}>${say(word(w.failedDeliveries, failure.result), failure)}: ${explain(failure)}</p>`);
 
   return html`${flagged(state == "ok" ? "soft" : "warning", label)}
+    ${type == "webhook" && state == "pending" ? html`<p>${action(`${w.confirmation.resend}…`, resend, "act")}</p>` : ""}
     ${replay ? replayStatus(replay) : ""}
     ${refused ? html`<p class="warning">${say(w.webhookRefused, subscription)}</p>` : ""}
     ${last_error ? html`<p class="warning">${say(w.webhookError, subscription)}</p>` : ""}
@@ -82,11 +84,9 @@ function stateCell(subscription, archive) {
 
 /** @type {(topic: Api.Topic, subscription: Api.Subscription, archive?: Api.TopicArchive | null) => View} */
 function actionsCell(topic, subscription, archive) {
-  const { type, state } = subscription;
-  const replay = archive && REPLAYABLE.includes(state) ? action(`${w.replay}…`, () => startReplay(topic, subscription, archive), "act") : "";
-  const resend = type == "webhook" && state == "pending" ? action(`${w.confirmation.resend}…`, () => resendConfirmation(topic, subscription), "act") : "";
+  const replay = archive && REPLAYABLE.includes(subscription.state) ? action(`${w.replay}…`, () => startReplay(topic, subscription, archive), "act") : "";
 
-  return html`<div class="row">${resend}${replay}${action(`${w.edit}…`, () => editSubscription(topic, subscription), "act")}
+  return html`<div class="row">${replay}${action(`${w.edit}…`, () => editSubscription(topic, subscription), "act")}
     ${action(`${w.remove}…`, () => unsubscribe(topic, subscription), "act")}</div>`;
 }
 
@@ -94,7 +94,7 @@ function actionsCell(topic, subscription, archive) {
 export function subscriptionTable(topic, subscriptions, totals, archive) {
   const rows = table(topic.name, subscriptions, [
     [w.subscription, (one) => subscriberCell(topic, one), "wrap third"],
-    [w.state, (one) => stateCell(one, archive), "wrap third"],
+    [w.state, (one) => stateCell(topic, one, archive), "wrap third"],
     [w.deliveryColumns.delivered, (one) => count(one.totals?.delivered), "n w3"],
     [w.deliveryColumns.filtered, (one) => count(one.totals?.filtered), "n w3"],
     [w.deliveryColumns.dropped, (one) => count(one.totals?.dropped), "n w3"],
