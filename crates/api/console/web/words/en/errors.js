@@ -29,11 +29,7 @@ export default {
     // Queues and messages
     no_queue: "The queue does not exist.",
     protected: "This queue is protected.",
-    dead_letter_name: "A dead-letter queue is another queue, whose name has 1 to 80 letters, digits, hyphens and underscores, and ends with .fifo only for a FIFO queue.",
-    other_account: "The URL or ARN must belong to this account.",
-    unusable_policy: "The queue's access policy is malformed or too long, so correct the policy first.",
     no_destination: "The messages need an existing destination: another queue of the same account and type.",
-    in_flight: "The original is in flight, so it cannot be deleted.",
     queue_replaced: "The queue was deleted and recreated.",
     queue_type: "Messages move only between queues of the same type.",
     name_reserved: "The name of a deleted queue stays reserved for {max} s.",

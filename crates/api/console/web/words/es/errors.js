@@ -29,11 +29,7 @@ export default {
     // Queues and messages
     no_queue: "La cola no existe.",
     protected: "Esta cola está protegida.",
-    dead_letter_name: "La cola de fallidos es otra cola, con un nombre de 1 a 80 letras, dígitos, guiones y guiones bajos, que solo termina en .fifo para una cola FIFO.",
-    other_account: "La URL o el ARN debe ser de esta cuenta.",
-    unusable_policy: "La política de acceso de la cola es incorrecta o demasiado larga, así que corríjala primero.",
     no_destination: "Los mensajes necesitan un destino que exista: otra cola de la misma cuenta y del mismo tipo.",
-    in_flight: "El original está en curso, así que no se puede eliminar.",
     queue_replaced: "La cola se eliminó y se creó de nuevo.",
     queue_type: "Los mensajes solo se mueven entre colas del mismo tipo.",
     name_reserved: "El nombre de una cola eliminada queda reservado durante {max} s.",
