@@ -177,7 +177,7 @@ visit("a name stays text and fits, and the way back never leaves the console", a
 visit("the provider's refusal is shown as text, and so is that of a person without an operator", async (page) => {
   await leaveForProvider(page);
   await page.push("Decline");
-  await page.sees(`Sign-in failed. Access_denied: ${MARKUP}`);
+  await page.sees(`Sign-in failed. access_denied: ${MARKUP}`);
   assert.equal(page.url(), CONSOLE + ORDERS);
   await page.push("Sign in with corp");
   await logIn(page, "user-3");

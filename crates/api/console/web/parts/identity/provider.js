@@ -28,7 +28,7 @@ export async function finish(answer) {
   const ownState = returnToPage();
   if (!answer.has("error")) return send("POST", "/session/sign-in/finish", { code, state, iss }).then(() => "", explain);
   // Any link can carry an error, so the error's text is shown only if its state matches this tab's own request.
-  return ownState === state ? explain({ status: 0, code: "", message: error, cause: error_description }) : w.signInFailed;
+  return ownState === state ? explain({ status: 0, code: "", message: [error, error_description].filter(Boolean).join(": ") }) : w.signInFailed;
 }
 
 /** Restores the URL from which this tab started a sign-in, and returns the state of that sign-in. @returns {string | undefined} */
