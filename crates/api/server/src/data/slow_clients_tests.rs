@@ -104,7 +104,10 @@ fn plane(broker: &Broker) -> DataPlane {
 fn serve(buffer_bytes: usize, client: impl AsyncFnOnce(DuplexStream, &ConnectionTable)) {
     let (broker, commit_thread) = broker();
     let plane = plane(&broker);
-    let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .build()
+        .unwrap();
     runtime.block_on(async {
         let connection = plane.connections.connect([10, 0, 0, 1]);
         let (ours, theirs) = duplex(buffer_bytes);

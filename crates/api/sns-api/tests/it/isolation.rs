@@ -57,11 +57,13 @@ async fn to_others_a_topic_looks_missing_and_stays_unchanged() {
             .sns
             .act_for(OTHER.parse().unwrap(), "localhost", name, form.as_bytes())
             .await;
-        assert_eq!(
-            operated.ok().map(|json| serde_json::from_slice(&json).unwrap()),
-            seen.ok(),
-            "{action}"
-        );
+        let mut operated: Option<Value> = operated.ok().map(|json| serde_json::from_slice(&json).unwrap());
+        if name == "CreateTopic" {
+            // The calls above have created the topic, and only an operator learns that.
+            let output = operated.as_mut().and_then(Value::as_object_mut).unwrap();
+            assert_eq!(output.remove("AlreadyExists"), Some(true.into()));
+        }
+        assert_eq!(operated, seen.ok(), "{action}");
         for (key, code) in [
             ("elsewhere", "403 AuthorizationError"),
             ("nobody", "403 MissingAuthenticationToken"),

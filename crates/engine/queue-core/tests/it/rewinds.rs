@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use job_core::{PartSearch, State, Word};
 use queue_core::{
-    Command, JobCall, JobChange, JobPosition, NewPart, Outcome, PartValue, QueueError, WorkflowCall,
+    Command, Handle, JobCall, JobChange, JobPosition, NewPart, Outcome, PartValue, QueueError, WorkflowCall,
     WorkflowStep,
 };
 use queue_model::rng::Rng;
@@ -49,6 +49,18 @@ pub(crate) fn examples() -> [(&'static str, Command); 2] {
     ]
 }
 
+/// Records parts for a handler that has acted on all earlier ones, so that a plain replay keeps their failures.
+fn add_parts(queue: &mut JobQueue, handle: Handle, parts: Vec<NewPart>) {
+    let mut call = WorkflowCall::new("0".parse().unwrap(), WorkflowStep::Add(handle, parts));
+    call.seen = u32::MAX;
+
+    let command = Command::Workflow {
+        queue: queue.home,
+        call: Box::new(call),
+    };
+    queue.node.apply(&command).outcome.unwrap();
+}
+
 /// Runs the job, which records some more steps and then fails. `failures` has, for each step, whether the step failed.
 fn run_until_quarantined(queue: &mut JobQueue, rng: &mut Rng, failures: &mut Vec<bool>) {
     let (id, handle) = queue.claim(1)[0];
@@ -62,17 +74,10 @@ fn run_until_quarantined(queue: &mut JobQueue, rng: &mut Rng, failures: &mut Vec
             failed: has_failed.then(|| Word::known("declined")),
             is_gather: false,
         };
-        let call = Box::new(WorkflowCall::new(
-            "0".parse().unwrap(),
-            WorkflowStep::Add(handle, vec![part]),
-        ));
-        let command = Command::Workflow {
-            queue: queue.home,
-            call,
-        };
-        queue.node.apply(&command).outcome.unwrap();
+        add_parts(queue, handle, vec![part]);
         failures.push(has_failed);
     }
+    add_parts(queue, handle, Vec::new());
 
     assert_eq!(
         queue.work((id, handle), permanent("broken")),
