@@ -280,7 +280,8 @@ equals null. A field that the subject never has, or an action without a subject,
 such as a queue's limits, so that you erase nobody's change.
 
 A job's condition still holds at the moment of the change. Other subjects are checked just before it, so clients of the data port can send
-or receive in between.
+or receive in between. Actions with a condition, and every `PATCH`, take turns on their subject, also through different nodes. On a full disk and
+during a rolling upgrade, they take turns only within each node.
 
 **`Idempotency-Key`** gives the action an id of up to 128 ASCII characters. For an hour, a repeat by the same caller does not act again, on any
 node. A repeat waits for the first attempt and gets its response, which the node keeps for 5 minutes. A rejection (4xx) frees the id.

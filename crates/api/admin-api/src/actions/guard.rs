@@ -31,6 +31,7 @@ use crate::protocol::caller::{Caller, Role};
 use crate::protocol::refusals::too_large;
 use crate::routing::endpoint::{Entry, Identified, admit};
 use crate::state::audit_log::AuditLog;
+use crate::state::deployment::Deployment;
 use crate::state::resolver::Resolver;
 use crate::state::server_state::ServerState;
 
@@ -129,12 +130,7 @@ impl ActionGuard {
 
         let identified = Identified { caller, fence };
         let id = if route.is_dry_run { None } else { terms.id };
-        // With an id, the route authenticates the caller again, because recording the id outdates the fence.
-        if id.is_none() {
-            head.extensions.insert(identified.clone());
-        }
-
-        let request = ActionRequest {
+        let mut request = ActionRequest {
             route,
             condition: terms.condition,
             identified,
@@ -144,7 +140,15 @@ impl ActionGuard {
             routes: self.routes.clone(),
             broker: self.state.service(),
             locks: Arc::clone(&self.locks),
+            lease_recorder: None,
         };
+        request.lease_recorder = self.lease_recorder_of(&request);
+
+        // After a record of an id or a lease, the route authenticates the caller again, because the fence is outdated.
+        if id.is_none() && request.lease_recorder.is_none() {
+            request.head.extensions.insert(request.identified.clone());
+        }
+
         match id {
             Some(id) => Box::pin(self.perform_once(&id, request, note)).await,
             None => report(note.as_ref(), Box::pin(request.perform()).await).await,
@@ -264,6 +268,13 @@ impl ActionGuard {
         self.attempts
             .end(&recorder.operator, &recorder.attempt, step, &reply, now);
         sender.send_replace(Some(reply));
+    }
+
+    /// Returns the writer of a lease, if the action must hold its subject against other nodes.
+    fn lease_recorder_of(&self, request: &ActionRequest) -> Option<Recorder> {
+        let deployment: Deployment = self.state.service();
+        let needs_lease = request.holds_subject() && !request.route.is_dry_run && deployment.has_peers();
+        needs_lease.then(|| self.recorder_of(request, ""))
     }
 
     fn recorder_of(&self, request: &ActionRequest, id: &str) -> Recorder {

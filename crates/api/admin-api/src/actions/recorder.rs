@@ -68,7 +68,7 @@ impl Recorder {
         }
     }
 
-    async fn write_begin(&self) -> Result<(), BrokerError> {
+    pub(super) async fn write_begin(&self) -> Result<(), BrokerError> {
         let written = self.write(ActionStep::Begin);
         if self.is_independent {
             timeout(RECORD_TIMEOUT, written)
@@ -94,13 +94,13 @@ impl Recorder {
         Box::pin(self.broker.operate(change)).await
     }
 
-    fn repeat_among(&self, records: &Operations) -> Option<ActionRepeat> {
+    pub(super) fn repeat_among(&self, records: &Operations) -> Option<ActionRepeat> {
         let now = self.broker.wall_now();
         records.action_ids.repeat_of(&self.operator, &self.attempt, now)
     }
 }
 
-fn repeat_in(result: &Result<(), BrokerError>) -> Option<ActionRepeat> {
+pub(super) fn repeat_in(result: &Result<(), BrokerError>) -> Option<ActionRepeat> {
     if let Err(BrokerError::Queue(error)) = result {
         ActionRepeat::from_error(error)
     } else {
@@ -108,7 +108,7 @@ fn repeat_in(result: &Result<(), BrokerError>) -> Option<ActionRepeat> {
     }
 }
 
-const fn lacks_leader(error: &BrokerError) -> bool {
+pub(super) const fn lacks_leader(error: &BrokerError) -> bool {
     match error {
         BrokerError::Unknown
         | BrokerError::Recovering

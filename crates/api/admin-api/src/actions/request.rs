@@ -16,8 +16,10 @@ use serde_json::{Map, Value};
 
 use super::condition::Condition;
 use super::errors::changed;
+use super::lease::SubjectLease;
 use super::locks::SubjectLocks;
 use super::reader::{SubjectReader, position_of};
+use super::recorder::Recorder;
 use super::reply::Reply;
 use super::route::ActionRoute;
 use super::subject::Subject;
@@ -44,6 +46,8 @@ pub(super) struct ActionRequest {
     pub(super) routes: Router,
     pub(super) broker: Broker,
     pub(super) locks: Arc<SubjectLocks>,
+    /// The writer of the lease on the subject, or `None` if the action needs no lease.
+    pub(super) lease_recorder: Option<Recorder>,
 }
 
 impl ActionRequest {
@@ -53,13 +57,27 @@ impl ActionRequest {
             return Ok(self.run(None).await);
         };
 
-        // A `PATCH` reads its subject and writes it back, so it needs the lock even without a condition.
-        let needs_lock = self.condition.is_some() || self.head.method == Method::PATCH;
-        let _lock = match subject.path(&self.route.names) {
-            Some(path) if needs_lock => Some(self.locks.lock(path).await),
-            Some(_) | None => None,
+        let action = Box::pin(self.check_and_run(subject));
+        let path = match subject.path(&self.route.names) {
+            Some(path) if self.holds_subject() => path,
+            Some(_) | None => return action.await,
         };
 
+        let path_digest = digest(&[path.as_bytes()]);
+        let _lock = self.locks.lock(path).await;
+        match self.lease_recorder.clone() {
+            Some(recorder) => Box::pin(SubjectLease::new(recorder, path_digest).hold_during(action)).await,
+            None => action.await,
+        }
+    }
+
+    /// Returns whether the action excludes other such actions on its subject. A `PATCH` reads its subject and writes it
+    /// back, so it does even without a condition.
+    pub(super) fn holds_subject(&self) -> bool {
+        self.condition.is_some() || self.head.method == Method::PATCH
+    }
+
+    async fn check_and_run(&self, subject: Subject) -> Result<Reply, AdminAnswer> {
         let Some(condition) = &self.condition else {
             return Ok(self.run(None).await);
         };

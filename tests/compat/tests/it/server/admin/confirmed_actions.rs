@@ -154,7 +154,7 @@ fn an_action_with_an_id_is_performed_once_even_across_a_restart() -> Result<()> 
 }
 
 #[test]
-fn an_action_is_not_repeated_through_another_node() -> Result<()> {
+fn actions_through_different_nodes_neither_repeat_nor_erase_each_other() -> Result<()> {
     let trio = Trio::form()?;
     let leader = trio.leader()?;
     let admin = |offset: usize| trio.nodes[(leader + offset) % 3].admin().retrying();
@@ -169,5 +169,41 @@ fn an_action_is_not_repeated_through_another_node() -> Result<()> {
 
     rejected(&once(2), &request, &input, (409, "already_done"))?;
     assert_eq!(visible(&admin(0))?, 1);
+
+    // Two edits of different fields keep each other, even without a condition.
+    let followers = [admin(1), admin(2)];
+    let schedule = "/schedules/000000000000/orders/hourly";
+    admin(0).put(
+        &format!("{ACCOUNT}/schedules/orders/hourly"),
+        json!({ "every_seconds": 3600 }),
+    )?;
+    let edits = [json!({ "kind": "export" }), json!({ "every_seconds": 7200 })];
+    assert_eq!(
+        race(&followers, &format!("PATCH {schedule}"), &edits)?,
+        [200, 200]
+    );
+
+    let edited = admin(0).get(&format!("{ACCOUNT}/schedules/orders/hourly"))?;
+    assert_eq!(edited["kind"], "export");
+    assert_eq!(edited["every_seconds"], 7200);
+
+    // Only one of two changes with the same condition succeeds.
+    let limits = format!("PUT {ACCOUNT}/limits/orders");
+    admin(0).call(&limits, json!({ "concurrency": 1 }))?;
+    let forms = followers.map(|follower| expecting(&follower, &json!({ "concurrency": 1 })));
+    let changes = [json!({ "concurrency": 12 }), json!({ "concurrency": 13 })];
+    assert_eq!(race(&forms, &limits, &changes)?, [200, 412]);
     Ok(())
+}
+
+/// Sends a request through two nodes at once, each with its own input, and returns the statuses in ascending order.
+fn race(admins: &[Admin; 2], request: &str, inputs: &[Value; 2]) -> Result<[u16; 2]> {
+    let (first, second) = thread::scope(|scope| {
+        let other = scope.spawn(|| admins[1].try_call(request, &inputs[1]));
+        (admins[0].try_call(request, &inputs[0]), other.join().unwrap())
+    });
+
+    let mut statuses = [first?.0, second?.0];
+    statuses.sort_unstable();
+    Ok(statuses)
 }
