@@ -98,7 +98,8 @@ const refresh = async (isFresh = false) => {
 
   guardDialogs();
   nextTry = Date.now() + PAUSES[failures] * 1000;
-  if (!page.isPaused && failure?.status != 401) timer = setTimeout(() => document.hidden || refresh(), PAUSES[failures] * 1000);
+  const isPermanent = failure?.status == 400 || failure?.status == 401;
+  if (!page.isPaused && !isPermanent) timer = setTimeout(() => document.hidden || refresh(), PAUSES[failures] * 1000);
   draw();
 };
 
@@ -109,6 +110,7 @@ const content = () => {
   if (failure?.no_token) return html`<div class="state"><h1>${w.noToken}</h1><p>${w.noTokenHint}</p></div>`;
   if (data && screen) return screen.view(data, page.query);
   if (screen && !failure) return Date.now() - opened > 150 ? html`<h1 class="sr">${w.loading}</h1><div class="bones" aria-busy="true"></div>` : "";
+  if (failure?.status == 400) return html`<div class="state"><h1>${w.failed}</h1><p>${reason(failure)}</p></div>`;
   const title = failure?.status == 403 ? w.forbidden : !failure || failure.status == 404 ? w.notFound : w.failed;
   return html`<div class="state"><h1>${title}</h1>
     ${failure && html`<p>${reason(failure)} ${title == w.failed ? retry() : ""}</p><p class="faint mono">${failure.code}</p>${button(w.tryNow, refresh)}`}</div>`;

@@ -214,6 +214,8 @@ declare global {
      * - `reads`: the action changes nothing.
      */
     expect: Expected | Promise<Expected> | "creates" | "selection" | "edits" | "reads";
+    /** Returns new conditions for the changed fields that `consequences` shows, so that the user can confirm them again. */
+    renew?(current: Current): Expected;
     /** Listed below the fields. The button waits for a function, which is called again when a bound was exceeded. */
     consequences?: Consequences | ((current: Current) => Promise<Consequences>);
     /** Offers other input from the data of an error. */

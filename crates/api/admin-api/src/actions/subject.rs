@@ -122,7 +122,13 @@ impl Subject {
                 }
                 None => Some(segment.to_owned()),
             });
-        Some(segments.collect::<Option<Vec<_>>>()?.join("/"))
+        let mut path = segments.collect::<Option<Vec<_>>>()?.join("/");
+
+        // A queue's document lists the queue's dependents only on request, and a condition may name them.
+        if self == Self::Queue {
+            path.push_str("?deletion=true");
+        }
+        Some(path)
     }
 }
 

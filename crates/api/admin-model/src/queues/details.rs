@@ -56,6 +56,8 @@ pub struct QueueDetails {
     pub incarnation: u64,
     /// Number of messages that a purge would delete, in any state; never cached
     pub messages: u64,
+    /// Sequence number of the newest message, or 0 if there is none. A later arrival has a higher number; never cached
+    pub newest_sequence: u64,
     /// The attributes that GetQueueAttributes returns
     #[schemars(with = "BTreeMap<String, String>")]
     pub attributes: Value,

@@ -171,12 +171,16 @@ class ActionDialog {
     this.#showError(failure, sentence);
   }
 
-  /** Offers the action again only if a bound was exceeded. Returns the sentence about the change. @param {Current} current */
+  /** Offers the action again only if each change exceeds a bound or is renewable. Returns the sentence about the change. @param {Current} current */
   async #acceptChange(current) {
-    const raised = this.#expected && withRaisedBounds(this.#expected, current);
+    const renewed = this.#options.renew?.(current) ?? {};
+    const others = Object.entries(current).filter(([name]) => !(name in renewed));
+    const isOnlyRenewed = !others.length && Object.keys(renewed).length > 0;
+    const raised = isOnlyRenewed ? this.#expected : this.#expected && withRaisedBounds(this.#expected, Object.fromEntries(others));
+
     if (raised) {
-      this.#expected = raised;
-      this.#offersArrivals = true;
+      this.#expected = { ...raised, ...renewed };
+      this.#offersArrivals ||= !isOnlyRenewed;
       this.#current = { ...this.#current, ...current };
       await this.#loadConsequences();
     } else {

@@ -79,6 +79,12 @@ visit("a job that was replayed while its dialog was open is not discarded", asyn
   assert.equal((await shop.rest("GET", "/jobs/mail/welcome")).state, "queued");
 }, { failing: /412/ });
 
+visit("an invalid filter shows its rule, without a code or a retry", async (page) => {
+  await page.open("/jobs?kind=a%20b");
+  await page.sees("Could not load this page");
+  assert.doesNotMatch(await page.locator("main").innerText(), /^invalid$|Retrying/m);
+}, { failing: /400/ });
+
 visit("going back or forward closes a dialog", async (page) => {
   await page.open("/topics");
   await page.role("link", "Queues").click();

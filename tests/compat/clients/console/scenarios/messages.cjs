@@ -152,6 +152,25 @@ visit("deleting a queue asks again if it holds more than was said, and spares on
   await send("reborn", "late");
   await page.push("Delete", page.dialog);
   await page.sees("It now has 1 message.", page.dialog);
+
+  await page.step("a message that replaces another needs a confirmation", async () => {
+    const [{ ReceiptHandle }] = await receive("reborn");
+    await sdk.deleteMessage({ ...url("reborn"), ReceiptHandle });
+    await send("reborn", "precious");
+    await page.push("Delete", page.dialog);
+    await page.dialog.getByRole("alert").filter({ hasText: "New messages have arrived.", hasNotText: "It now has" }).waitFor();
+  });
+
+  await page.step("a new dependent needs a confirmation, even if arrivals do not", async () => {
+    await page.field("Also drop messages that arrive meanwhile").check();
+    const RedrivePolicy = JSON.stringify({ deadLetterTargetArn: (await attributes("reborn")).QueueArn, maxReceiveCount: 2 });
+    await sdk.createQueue({ QueueName: "dependent", Attributes: { RedrivePolicy } });
+    await page.push("Delete", page.dialog);
+    await page.sees("that depend on it have changed.", page.dialog);
+    await page.sees("dependent", page.dialog.locator(".consequences"));
+    await sdk.deleteQueue(url("dependent"));
+  });
+
   await sdk.deleteQueue(url("reborn"));
   await sdk.createQueue({ QueueName: "reborn" });
   await send("reborn", "new");

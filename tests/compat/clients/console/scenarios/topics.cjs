@@ -140,6 +140,8 @@ visit("a URL becomes a plain webhook unless an SNS subscription is chosen", asyn
   shell("holdfast topic create signups");
   await page.open("/topics/000000000000/signups");
   await page.push("Subscribe…");
+  await page.field("Queue or webhook URL").fill(`${hook}/hooks/123456789012/orders`);
+  await page.field("Webhook type").waitFor();
   await page.field("Queue or webhook URL").fill(`${hook}/plain`);
   await page.field("Filter policy").fill('{"kind":["trial"]}');
   await assertGoodDialog(page);

@@ -11,7 +11,7 @@ use broker::Broker;
 use diagnosis::findings::Watch;
 use diagnosis::samples::{Sample, SampledQueue};
 use job_core::BusyWorker;
-use queue_core::Rate;
+use queue_core::{Origins, Page, PeekOptions, Rate};
 use serde_json::{Value, json};
 use sqs_api::SqsApi;
 use types::{QueueKey, WallTime};
@@ -20,6 +20,7 @@ use crate::access::directory::Directory;
 use crate::checkup::QueueCheckup;
 use crate::jobs::lists::JobIndex;
 use crate::jobs::row::seconds_between;
+use crate::messages::scan::list_headers;
 use crate::protocol::refusals::not_found;
 use crate::queues::blocked_groups::BlockedGroupIndex;
 use crate::queues::deletion::deletion_of;
@@ -72,6 +73,7 @@ impl Endpoint for ShowQueue {
             Err(_) if lacks_queue(broker, &key).await => return Err(missing()),
             Err(refusal) => return Err(refusal),
         };
+        let newest_sequence = newest_sequence_of(broker, &key).await?;
         let messages = messages_of(broker, &key, &output["Attributes"]).await?;
 
         let deletion = if call.query.deletion {
@@ -105,6 +107,7 @@ impl Endpoint for ShowQueue {
             created: found.view.created().to_rfc3339(),
             incarnation: found.view.id.0,
             messages,
+            newest_sequence,
             attributes: output["Attributes"].take(),
             tags: tags.map(|(key, value)| (key.into(), value.into())).collect(),
             first_expires_in_seconds: found.first_expires_in_seconds(),
@@ -136,6 +139,17 @@ async fn messages_of(broker: &Broker, key: &QueueKey, attributes: &Value) -> Res
 
     let count = |name: &str| -> Option<u64> { attributes[name].as_str()?.parse().ok() };
     Ok(withheld + COUNTERS.into_iter().filter_map(count).sum::<u64>())
+}
+
+/// Returns the sequence number of a queue's newest message, or 0 if the queue is empty.
+async fn newest_sequence_of(broker: &Broker, key: &QueueKey) -> Result<u64, AdminAnswer> {
+    let options = PeekOptions {
+        state: None,
+        page: Page::Newest,
+        max: 1,
+    };
+    let (_, newest) = Box::pin(list_headers(broker, key, options, &Origins::Any)).await?;
+    Ok(newest.last().map_or(0, |message| message.sequence.0))
 }
 
 fn listed_sources(sources: &[&SampledQueue]) -> Vec<DeadLetterSource> {

@@ -8,6 +8,8 @@ import { say, w, word } from "../words.js";
 
 /** Number of names in one consequence. The others are counted. */
 const NAMES_SHOWN = 10;
+/** Maximum size of the dependents in a condition, which must fit into a request header. */
+const CONFIRMED_BYTES_MAX = 6000;
 
 /** @type {(queue: { account: string, name: string }) => string} */
 export const queuePath = ({ account, name }) => path`/queues/${account}/${name}`;
@@ -78,16 +80,29 @@ function naming(template, { names, total }) {
   return total ? say(template, { n: total, names: shown.join(", "), more: total - shown.length || null }) : "";
 }
 
-/** @type {(verb: "purge" | "delete", queue: Api.QueueDetails) => Promise<Consequences>} */
-async function consequencesOf(verb, queue) {
+/** @type {(queue: Api.QueueDetails) => Promise<Api.QueueDeletion>} */
+async function readDeletion(queue) {
   /** @type {{ deletion: Api.QueueDeletion }} */
   const { deletion } = await read(`${queuePath(queue)}?deletion=true`);
-  const jobs = deletion.unfinished_jobs && say(w.queueDeletion.jobs, { n: deletion.unfinished_jobs });
-  if (verb == "purge") return [jobs];
+  return deletion;
+}
 
+/** Returns the condition that a queue still has these dependents, or as many if their names are too long. @type {(deletion: Api.QueueDeletion) => Expected} */
+function sameDependents({ dead_letter_sources, subscriptions, subscriptions_total, schedules }) {
+  const named = { dead_letter_sources, subscriptions, subscriptions_total, schedules };
+  if (encodeURIComponent(JSON.stringify(named)).length <= CONFIRMED_BYTES_MAX) return named;
+  return { dead_letter_sources: { total: dead_letter_sources.total }, subscriptions_total, schedules: { total: schedules.total } };
+}
+
+/** @type {(deletion: Api.QueueDeletion) => Consequences} */
+function jobLines({ unfinished_jobs }) {
+  return [unfinished_jobs && say(w.queueDeletion.jobs, { n: unfinished_jobs })];
+}
+
+/** @type {(deletion: Api.QueueDeletion) => Consequences} */
+function dependentLines(deletion) {
   const subscriptions = deletion.subscriptions.map(({ topic, role }) => `${topic} (${word(w.queueDeletion.roles, role)})`);
   return [
-    jobs,
     naming(w.queueDeletion.sources, deletion.dead_letter_sources),
     naming(w.queueDeletion.subscriptions, { names: subscriptions, total: deletion.subscriptions_total }),
     naming(w.queueDeletion.schedules, deletion.schedules),
@@ -98,11 +113,23 @@ async function consequencesOf(verb, queue) {
 export function destroy(verb, queue) {
   const { name, incarnation } = queue;
   const isPurge = verb == "purge";
+  // Consumers can keep the count down while messages arrive, and withheld messages are only in the count.
+  const sameMessages = { incarnation, messages: { at_most: queue.messages }, newest_sequence: { at_most: queue.newest_sequence } };
+  const opened = readDeletion(queue);
+
+  /** The dependents come from the same response as their condition. Only the jobs are counted again. @param {Current} current */
+  const consequences = async (current) => {
+    const confirmed = /** @type {Api.QueueDeletion | undefined} */ (current.deletion) ?? await opened;
+    const latest = Object.keys(current).length ? await readDeletion(queue).catch(() => confirmed) : confirmed;
+    return isPurge ? jobLines(latest) : [...jobLines(latest), ...dependentLines(confirmed)];
+  };
+
   ask({
     title: ({ messages = queue.messages }) => say(isPurge ? w.purgeQueue : w.deleteQueue, { name, n: messages }),
-    expect: { incarnation, messages: { at_most: queue.messages } },
+    expect: isPurge ? sameMessages : opened.then((deletion) => ({ ...sameMessages, deletion: sameDependents(deletion) })),
+    renew: ({ deletion }) => (deletion ? { deletion: sameDependents(/** @type {Api.QueueDeletion} */ (deletion)) } : {}),
     body: () => html`<p>${w.purgeHint}</p>`,
-    consequences: () => consequencesOf(verb, queue),
+    consequences,
     confirm: name,
     submit: w[verb],
     run: async (_, { post }) => {

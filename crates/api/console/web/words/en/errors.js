@@ -160,6 +160,8 @@ export default {
       messages: "It now has {value} {value|message|messages}.",
       waiting: "It has {value} waiting {value|message|messages} now.",
       subscriptions: "Its subscriptions or their waiting messages have changed.",
+      newest_sequence: "New messages have arrived.",
+      deletion: "The queues, subscriptions or schedules that depend on it have changed.",
       removal: "It would now destroy more, as listed above.",
       archive: "Its archive or one of its replays has changed.",
       filter: "Its filter was edited.",

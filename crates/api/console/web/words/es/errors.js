@@ -160,6 +160,8 @@ export default {
       messages: "Ahora tiene {value} {value|mensaje|mensajes}.",
       waiting: "Ahora tiene {value} {value|mensaje|mensajes} en espera.",
       subscriptions: "Cambiaron sus suscripciones o sus mensajes en espera.",
+      newest_sequence: "Han llegado mensajes nuevos.",
+      deletion: "Han cambiado las colas, las suscripciones o los horarios que dependen de ella.",
       removal: "Ahora destruiría más, como se indica arriba.",
       archive: "Su archivo o una de sus repeticiones ha cambiado.",
       filter: "Su filtro se ha editado.",

@@ -104,6 +104,16 @@ fn a_condition_is_checked_or_rejected_but_never_ignored() -> Result<()> {
         (400, "invalid"),
     )?;
     assert_eq!(visible(&admin)?, 1);
+
+    // A message that replaces another leaves the count unchanged.
+    let newest = admin.get("/queues/000000000000/orders")?["newest_sequence"].clone();
+    let no_arrivals = expecting(&admin, &json!({ "newest_sequence": { "at_most": newest } }));
+    let incarnation = admin.get("/queues/000000000000/orders")?["incarnation"].clone();
+    let first = json!({ "incarnation": incarnation, "sequences": [newest] });
+    admin.post("/queues/000000000000/orders/messages/delete", first)?;
+    admin.call(&request, send().1)?;
+    rejected(&no_arrivals, &purge, &queue, (412, "changed"))?;
+
     at_most(1).call(&purge, queue)?;
 
     // A form that replaces a whole record does not erase another operator's change.

@@ -4,6 +4,8 @@ use anyhow::{Result, ensure};
 use harness::{Server, Shell};
 use serde_json::{Value, json};
 
+use crate::fixtures::actions::{expecting, rejected};
+
 const ACCOUNT: &str = "000000000000";
 const QUEUES: &str = "/queues/000000000000";
 const FOREIGN_ARN: &str = "arn:aws:sqs:us-east-1:200000000002:dead";
@@ -129,6 +131,15 @@ fn a_deletion_names_what_it_breaks_and_a_finding_follows() -> Result<()> {
         "unfinished_jobs": 1,
     });
     assert_eq!(show(&server, "dead?deletion=true")?["deletion"], expected);
+
+    let unaware = json!({ "deletion": { "schedules": { "names": [], "total": 0 } } });
+    let error = rejected(
+        &expecting(&server.admin(), &unaware),
+        &format!("POST /tenants/{ACCOUNT}/sqs/DeleteQueue"),
+        &json!({ "QueueUrl": "dead" }),
+        (412, "changed"),
+    )?;
+    assert_eq!(error["current"]["deletion"], expected);
 
     for shell in [&shell, &Shell::of(&server)] {
         let question = shell.exits("queue delete dead", 5)?;
