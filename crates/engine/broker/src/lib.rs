@@ -35,7 +35,7 @@ pub use handle::{
     Actor, ArchivedMessage, AttemptCount, AuditedChange, BEFORE_OPERATION_ID, Broker, DamagedContent,
     DeadLetterOwners, ForwardingNode, FoundMessages, FrozenContent, FrozenState, JobContent, Listing,
     OPERATION_STARTED, PEEK_BYTES_MAX, PartPage, PeekedMessage, ReceiveOptions, ReceivedBatch, Retry, Right,
-    Take, collect_changes, dry_run, has_written, job_position, must_repeat, rejection_texts,
+    Take, collect_changes, dry_run, has_written, job_position, must_repeat, receiver_name, rejection_texts,
     schedule_changes, start_detail, track_call, with_job_position,
 };
 pub use maintenance::{OsProcess, Peers, Process, Work};

@@ -25,6 +25,7 @@ pub use self::change::{
 };
 use self::of_queues::Inspected;
 pub use self::of_queues::schedule_changes;
+pub use self::of_topics::receiver_name;
 use crate::handle::broker::Broker;
 use crate::handle::call::is_dry_run;
 use crate::protocol::{BrokerError, QueueDescription, Request, Write};

@@ -23,8 +23,8 @@ mod take;
 mod topics;
 
 pub use audit::{
-    Actor, AuditedChange, BEFORE_OPERATION_ID, OPERATION_STARTED, collect_changes, rejection_texts,
-    schedule_changes, start_detail,
+    Actor, AuditedChange, BEFORE_OPERATION_ID, OPERATION_STARTED, collect_changes, receiver_name,
+    rejection_texts, schedule_changes, start_detail,
 };
 pub use broker::Broker;
 pub use call::{dry_run, has_written, job_position, must_repeat, track_call, with_job_position};

@@ -3,7 +3,11 @@
 //! A message is due while it is visible, even during a pause or under a limit. In a FIFO queue, a message is not due
 //! while the first job of its group is waiting, because no consumer could receive the message.
 
-use types::{QueueId, Sequence, Slot, Timestamp, limits};
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use job_core::State;
+use types::{QueueId, Sequence, Slot, Timestamp, WallTime, limits};
 
 use crate::messages::header::{Delivery, RetentionState};
 use crate::messages::slab::{LineOwner, NO_SLOT};
@@ -15,9 +19,9 @@ use crate::{Page, Partition};
 const OLDEST_MAX: usize = 128;
 
 impl Partition {
-    /// Returns the time at which the oldest due message became due, and the message's slot. Only three messages are
+    /// Returns how long the oldest due message has been due, and the message's slot. Only three messages are
     /// compared: the next to expire, the next to be received, and the first of those that these two can hide.
-    pub(super) fn oldest_due(&mut self, id: QueueId) -> Option<(Timestamp, Slot)> {
+    pub(super) fn oldest_due(&mut self, id: QueueId) -> Option<(Duration, Slot)> {
         let queue = self.queues.get_mut(&id)?;
         let expiring = queue.oldest(&self.slab).map(|(_, slot)| slot);
         let slots = match &mut queue.order {
@@ -44,8 +48,32 @@ impl Partition {
         slots
             .into_iter()
             .flatten()
-            .filter_map(|slot| Some((self.due_from(slot)?, slot)))
-            .min()
+            .filter_map(|slot| Some((self.time_due(slot)?, slot)))
+            .min_by_key(|(wait, slot)| (Reverse(*wait), *slot))
+    }
+
+    /// Returns how long a message has been due; `None` if it is not due.
+    fn time_due(&self, slot: Slot) -> Option<Duration> {
+        let wait = self.clock.since(self.due_from(slot)?);
+        Some(wait.max(self.time_past_plan(slot).unwrap_or_default()))
+    }
+
+    /// Returns the time since the planned end of a job's delay, backoff or snooze. The job's `age_from` restarts only
+    /// when a command makes the job available, which after an outage is long after the planned time.
+    fn time_past_plan(&self, slot: Slot) -> Option<Duration> {
+        let header = self.slab.header(slot);
+        let job = self.jobs.read(self.job_at_home(slot)?).job;
+        // In a FIFO queue, a new job may have been blocked by its group since its delay ended.
+        if job.state == State::Queued && self.queue(header.queue)?.is_fifo() {
+            return None;
+        }
+
+        // The planned time may precede the submission, or a later event such as a replacement.
+        let planned = job.current_wait(None, WallTime::default())?.until?;
+        let due = planned.max(header.sent).max(job.events.iter().last()?.at);
+        Some(Duration::from_millis(
+            self.wall.as_millis().saturating_sub(due.as_millis()),
+        ))
     }
 
     /// Returns the first due message among a FIFO queue's oldest. That message may wait behind a message in flight, in

@@ -49,7 +49,7 @@ impl Partition {
     pub(super) fn oldest_job_worker(
         &self,
         id: QueueId,
-        due: Option<(Timestamp, Slot)>,
+        due: Option<(Duration, Slot)>,
         now: Timestamp,
     ) -> Option<OldestJobWorker> {
         let queue = self.queue(id)?;
@@ -57,7 +57,7 @@ impl Partition {
             return None;
         }
 
-        let blocking = due.and_then(|(from, slot)| self.group_blocker(queue, slot, self.clock.since(from)));
+        let blocking = due.and_then(|(wait, slot)| self.group_blocker(queue, slot, wait));
         let is_quiet = queue
             .totals
             .last_received

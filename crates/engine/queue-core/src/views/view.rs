@@ -307,7 +307,7 @@ impl Partition {
             running: queue.running(),
             oldest: oldest.map(|age_from| clock.since(age_from)),
             oldest_from: oldest,
-            oldest_due: due.map(|(from, _)| clock.since(from)),
+            oldest_due: due.map(|(wait, _)| wait),
             oldest_expiring: expiring.map(|age_from| clock.since(age_from)),
             oldest_receive_count,
             blocked_submissions: jobs.blocked_submissions(home),

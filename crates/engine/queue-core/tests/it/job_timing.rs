@@ -72,6 +72,27 @@ fn a_job_starts_at_its_run_at_and_never_before_although_the_state_clock_stood_st
 }
 
 #[test]
+fn the_wait_of_a_job_counts_from_when_it_was_due_during_an_outage() {
+    let wait_after_outage = |queue: &mut JobQueue, state_millis| {
+        queue.node.wall += 40_500;
+        queue.node.tick(state_millis);
+        let views = queue.node.partition.queue_views();
+        let view = views.into_iter().find(|view| view.id == queue.home).unwrap();
+        view.oldest_due.map(|wait| wait.as_secs())
+    };
+
+    for state_millis in [0, 40_500] {
+        let mut queue = JobQueue::new(false, false);
+        schedule(&mut queue, 0, 3);
+        assert_eq!(wait_after_outage(&mut queue, state_millis), Some(37));
+
+        let claimed = queue.claim(1)[0];
+        queue.work(claimed, WorkerReport::snooze(10)).unwrap();
+        assert_eq!(wait_after_outage(&mut queue, 40_500), Some(30));
+    }
+}
+
+#[test]
 fn a_run_at_does_not_cut_a_later_wait_short() {
     let mut queue = JobQueue::new(false, false);
     let run_at = schedule(&mut queue, 0, 5);

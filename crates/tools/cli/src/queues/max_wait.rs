@@ -1,7 +1,7 @@
 //! Sets and reads a queue's acceptable wait, which is stored as a tag.
 
 use client::Action;
-use serde_json::json;
+use serde_json::{Value, json};
 use types::max_wait::{self, SECONDS, TAG};
 
 use crate::connection::session::{Session, name_of};
@@ -40,6 +40,24 @@ impl MaxWait {
         }
     }
 
+    /// Fails with a conflict if the existing queue called `name` has another setting.
+    pub(super) fn require_same(self, session: &mut Session, name: &str) -> Result<(), Failure> {
+        let what = format!("cannot create queue {name}");
+        let input = json!({ "QueueUrl": session.queue_url(name)? });
+        let present = read(&session.call(&what, Action::ListQueueTags, &input)?);
+        if present == self.as_seconds() {
+            return Ok(());
+        }
+
+        let shown = |wait: Option<u32>| wait.map_or_else(|| "none".to_owned(), |wait| exact(wait.into()));
+        let cause = format!(
+            "the queue already exists, and its acceptable wait is {}, not {}",
+            shown(present),
+            shown(self.as_seconds())
+        );
+        Err(session.refusal(&what, "QueueNameExists", cause, &json!({ "QueueName": name })))
+    }
+
     /// Stores or removes the setting of the queue at `url`.
     pub(super) fn store(self, session: &mut Session, url: &str) -> Result<(), Failure> {
         let (action, input) = match self {
@@ -61,6 +79,11 @@ pub(super) fn fetch(session: &mut Session, url: &str) -> Option<u32> {
     let output = session
         .call("", Action::ListQueueTags, &json!({ "QueueUrl": url }))
         .ok()?;
+    read(&output)
+}
+
+/// Returns the acceptable wait in seconds from the output of ListQueueTags.
+fn read(output: &Value) -> Option<u32> {
     max_wait::parse(output["Tags"][TAG].as_str()?).ok()
 }
 

@@ -314,6 +314,12 @@ fn create(session: &mut Session, given: &str, settings: &Settings, as_json: bool
         SetupGoal::Create
     };
 
+    if goal == SetupGoal::CreateAgain
+        && let Some(wait) = settings.max_wait
+    {
+        wait.require_same(session, name)?;
+    }
+
     let calls = plan(goal, name, settings.plain(), dead_letters.as_ref());
     let result = setup::carry_out(session, name, "", calls)?;
     if goal == SetupGoal::CreateAgain && !as_json {
@@ -321,7 +327,9 @@ fn create(session: &mut Session, given: &str, settings: &Settings, as_json: bool
     }
 
     let url = result.url.clone();
-    if let Some(wait) = settings.max_wait {
+    if goal == SetupGoal::Create
+        && let Some(wait) = settings.max_wait
+    {
         wait.store(session, &url)?;
     }
 
@@ -571,8 +579,9 @@ impl DestructiveAction {
         session.check_server(name, &url)?;
 
         let what = format!("cannot {verb} queue {}", queue_name(name));
-        if attributes.policy.as_deref().is_some_and(protection::is_set) {
-            // Report the protection instead of asking for a confirmation that cannot succeed.
+        if !yes && attributes.policy.as_deref().is_some_and(protection::is_set) {
+            // Report the protection instead of asking for a confirmation that cannot succeed. A confirmed call is
+            // sent, so that the server records the rejection in the audit log.
             session.rehearse(&what, action, &json!({ "QueueUrl": url }))?;
         }
 

@@ -87,7 +87,7 @@ impl Endpoint for CreateWebhook {
         let note = AuditNote {
             action: "webhook.create",
             target: &format!("{}/{}", key.tenant, key.name.as_str()),
-            detail: "",
+            detail: &broker::receiver_name(&wanted),
         };
         audit.note(&context.caller, note).await?;
 

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use auth::PROTECTION_SID;
-use job_core::Rule;
+use job_core::{Extras, JOB_KIND_ATTRIBUTE, Rule};
 use queue_core::{
-    AttributeChange, Command, JobLimits, OperatorChange, QueueAttributes, QueueError, Rate, ScheduleChange,
-    ScheduleDefinition, ScheduleStep, Texts,
+    AttributeChange, Command, JobLimits, JobTemplate, OperatorChange, QueueAttributes, QueueError, Rate,
+    ScheduleChange, ScheduleDefinition, ScheduleStep, Texts,
 };
 use tokio::time::timeout;
-use types::QueueKey;
+use types::{FreeText, QueueKey};
 
 use super::change::{AuditedChange, Differences, Values, counted, is_server_tag, start_detail};
 use crate::handle::broker::Broker;
@@ -296,21 +296,25 @@ async fn scheduling(broker: &Broker, key: &QueueKey, change: &ScheduleChange) ->
 }
 
 /// Describes the differences between two definitions of a schedule for the audit log. `None` is a missing schedule.
-/// The job's payload, metadata and options are not quoted.
+/// The job's payload, metadata and most options are not quoted.
 pub fn schedule_changes(old: Option<&ScheduleDefinition>, new: Option<&ScheduleDefinition>) -> String {
     let mut differences = Differences::default();
     differences.compare_all(&schedule_values(old), &schedule_values(new));
 
     if let (Some(old), Some(new)) = (old, new) {
         let (old, new) = (&old.job, &new.job);
+        let unquoted = |extras: &Extras| {
+            let mut others = extras.clone();
+            others.timeout_seconds = None;
+            others
+        };
         let has_new_options = old.group != new.group
-            || old.job.max_attempts != new.job.max_attempts
-            || old.job.extras != new.job.extras
+            || unquoted(&old.job.extras) != unquoted(&new.job.extras)
             || old.job.spec.payload_version != new.job.spec.payload_version;
 
         for (name, has_changed) in [
             ("payload", old.body != new.body),
-            ("metadata", old.attributes != new.attributes),
+            ("metadata", !metadata(old).eq(metadata(new))),
             ("job options", has_new_options),
         ] {
             if has_changed {
@@ -321,7 +325,14 @@ pub fn schedule_changes(old: Option<&ScheduleDefinition>, new: Option<&ScheduleD
     differences.text()
 }
 
-fn schedule_values(definition: Option<&ScheduleDefinition>) -> Values<7> {
+/// Returns the attributes of a schedule's job, without the attribute that holds the job's kind.
+fn metadata(job: &JobTemplate) -> impl Iterator<Item = &(FreeText, FreeText)> {
+    job.attributes
+        .iter()
+        .filter(|(name, _)| &**name != JOB_KIND_ATTRIBUTE)
+}
+
+fn schedule_values(definition: Option<&ScheduleDefinition>) -> Values<9> {
     let (cron, every) = match definition.map(|one| &one.timing.rule) {
         Some(Rule::Cron(expression)) => (Some(expression.to_string()), None),
         Some(Rule::Every(seconds)) => (None, Some(seconds.to_string())),
@@ -329,12 +340,19 @@ fn schedule_values(definition: Option<&ScheduleDefinition>) -> Values<7> {
     };
     let kind = definition.and_then(|one| one.job.job.spec.kind.as_ref());
     let paused = definition.and_then(|one| one.paused);
+    let max_attempts = definition.and_then(|one| one.job.job.max_attempts);
+    let timeout_seconds = definition.and_then(|one| one.job.job.extras.timeout_seconds);
 
     [
         ("cron", cron),
         ("every_seconds", every),
         ("timezone", definition.map(|one| one.timing.timezone.to_string())),
         ("kind", kind.map(ToString::to_string)),
+        ("max_attempts", max_attempts.map(|count| count.to_string())),
+        (
+            "timeout_seconds",
+            timeout_seconds.map(|seconds| seconds.to_string()),
+        ),
         (
             "missed",
             definition.map(|one| format!("{:?}", one.missed).to_lowercase()),

@@ -16,6 +16,9 @@ const QUOTED: [&str; 4] = [
     "ReplayPolicy",
 ];
 
+/// The prefix of the subscription attributes that the server maintains.
+const INTERNAL_PREFIX: &str = "holdfast:";
+
 /// Returns whether [`describe`] may return a change for a step. The other steps are the server's own work.
 #[inline]
 pub(super) const fn is_described(step: &TopicStep) -> bool {
@@ -79,12 +82,12 @@ pub(super) fn describe(
         TopicStep::Update { number, subscription } => {
             let old = topic?.subscriptions.get(number)?;
             let differences = subscription_changes(old, subscription);
-            let detail = format!("{}: {}", receiver(old), differences.text());
+            let detail = format!("{}: {}", receiver_name(old), differences.text());
             (!differences.is_empty()).then(|| AuditedChange::new("subscription.set", key, detail))
         }
         TopicStep::Unsubscribe { number } => {
             let old = topic?.subscriptions.get(number)?;
-            let detail = format!("{}{}", receiver(old), lost(waiting));
+            let detail = format!("{}{}", receiver_name(old), lost(waiting));
             Some(of_subscription(
                 ["subscription.delete", "group.delete"],
                 key,
@@ -120,11 +123,11 @@ fn archiving(topic: &Topic, step: &ArchiveStep) -> Option<AuditedChange> {
             differences.change(action, key)
         }
         ArchiveStep::Replay { number, request } => {
-            let detail = replay_start(request, &receiver(topic.subscriptions.get(number)?));
+            let detail = replay_start(request, &receiver_name(topic.subscriptions.get(number)?));
             Some(AuditedChange::new("replay.start", key, detail))
         }
         ArchiveStep::Cancel { number, id } => {
-            let detail = format!("{}: replay {id}", receiver(topic.subscriptions.get(number)?));
+            let detail = format!("{}: replay {id}", receiver_name(topic.subscriptions.get(number)?));
             Some(AuditedChange::new("replay.cancel", key, detail))
         }
         ArchiveStep::Advance(_) | ArchiveStep::Trim { .. } => None,
@@ -134,7 +137,7 @@ fn archiving(topic: &Topic, step: &ArchiveStep) -> Option<AuditedChange> {
 fn subscribing(key: &TopicKey, subscription: &Subscription) -> AuditedChange {
     let differences = subscription_changes(&Subscription::default(), subscription);
     let separator = if differences.is_empty() { "" } else { ": " };
-    let detail = format!("{}{separator}{}", receiver(subscription), differences.text());
+    let detail = format!("{}{separator}{}", receiver_name(subscription), differences.text());
     of_subscription(["subscription.create", "group.create"], key, subscription, detail)
 }
 
@@ -170,7 +173,7 @@ fn subscription_changes(old: &Subscription, new: &Subscription) -> Differences {
         let after = text_of(&new.attributes, name);
         if QUOTED.contains(&name) {
             differences.compare(name, before, after);
-        } else if before != after {
+        } else if before != after && !name.starts_with(INTERNAL_PREFIX) {
             differences.push(format!("{name} changed"));
         }
     }
@@ -196,7 +199,7 @@ fn values(subscription: &Subscription) -> Values<2> {
 }
 
 /// Names the receiver of a subscription. Of a URL, only the host is shown, because any other part can be a credential.
-fn receiver(subscription: &Subscription) -> String {
+pub fn receiver_name(subscription: &Subscription) -> String {
     if let Some(queue) = &subscription.queue
         && !subscription.owns_queue
     {
@@ -253,6 +256,14 @@ fn lost(waiting: Option<u64>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_servers_own_attributes_are_not_changes() {
+        let mut new = Subscription::default();
+        new.attributes
+            .insert("holdfast:confirmation-type".into(), "text/plain".into());
+        assert!(subscription_changes(&Subscription::default(), &new).is_empty());
+    }
 
     #[test]
     fn only_the_host_of_a_webhook_is_shown() {

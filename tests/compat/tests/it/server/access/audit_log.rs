@@ -142,6 +142,14 @@ fn a_clients_protection_and_rejected_purge_have_entries() -> Result<()> {
         entries(&server, &["detail"])?[2],
         json!(["rejected: the queue is protected"])
     );
+
+    // The command line sends only the confirmed call.
+    let shell = Shell::of(&server);
+    shell.exits("queue purge q", 6)?;
+    shell.exits("queue delete q --yes", 6)?;
+    let all = entries(&server, &["action", "rejected"])?;
+    assert_eq!(all[3], json!(["queue.delete", true]));
+    assert_eq!(all[4], json!(null));
     Ok(())
 }
 

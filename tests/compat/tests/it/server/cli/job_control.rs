@@ -254,7 +254,11 @@ fn an_edit_of_a_schedule_keeps_its_expiry_until_it_is_unset() -> Result<()> {
     shell.done("queue create q")?;
     shell.done("schedule set q/s --every 1h --expires 5m --unique-key k --unique-until ended")?;
 
-    shell.done("schedule edit q/s --every 2h")?;
+    shell.done("schedule edit q/s --every 2h --max-attempts 7 --kind k")?;
+    let audit = server.admin().get("/audit")?.to_string();
+    ensure!(audit.contains("max_attempts set to 7"), "{audit}");
+    ensure!(!audit.contains("metadata changed"), "{audit}");
+
     let shown = shell.done("schedule show q/s")?;
     assert_has(&shown, "expires seconds  300");
     assert_has(&shown, "unique until     ended");

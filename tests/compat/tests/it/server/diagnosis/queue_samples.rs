@@ -203,6 +203,9 @@ fn an_acceptable_wait_is_set_shown_imported_exceeded_and_removed() -> Result<()>
     let server = Server::dev()?;
     let shell = Shell::operator(&server);
     shell.done("queue create resets --max-wait 1h")?;
+    shell.fails("queue create resets --max-wait 2h", 5, "acceptable wait")?;
+    shell.fails("queue create resets --max-wait none", 5, "acceptable wait")?;
+    shell.done("queue create resets --max-wait 1h")?;
     shell.done("queue set resets --max-wait 2m")?;
     ensure!(shell.json("queue show resets")?["max_wait_seconds"] == 120);
 
