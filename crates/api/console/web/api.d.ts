@@ -1755,7 +1755,7 @@ export type Key = {
   last_used?: string | null;
   /** Seconds since `last_used` */
   last_used_seconds?: number | null;
-  /** Seconds from `created` to `expires`, which is the default lifetime of the key's replacement */
+  /** Seconds from `created` to `expires` */
   lifetime_seconds?: number | null;
   /** Whether this node can decrypt the key's secret */
   readable: boolean;

@@ -209,7 +209,7 @@ impl AccessKeys {
 }
 
 /// Returns the time from a key's creation to its expiry, or `None` if the key never expires.
-pub(crate) fn lifetime_seconds(key: &AccessKey) -> Option<u64> {
+fn lifetime_seconds(key: &AccessKey) -> Option<u64> {
     let millis = key.expires?.as_millis().saturating_sub(key.created.as_millis());
 
     // Round up, because the expiry is computed a moment before the time of creation.

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use broker::BrokerError;
 use queue_core::{ActionAttempt, ActionStep, Operations};
-use tokio::time::{sleep, timeout};
+use tokio::time::{interval, timeout};
 use tracing::debug;
 
 use super::recorder::{Recorder, lacks_leader, repeat_in};
@@ -65,8 +65,9 @@ impl SubjectLease {
     }
 
     async fn keep_renewed(&mut self) -> Infallible {
+        let mut renewals = interval(RENEWAL_INTERVAL);
         loop {
-            sleep(RENEWAL_INTERVAL).await;
+            renewals.tick().await;
             if let Err(error) = self.extend().await {
                 debug!(%error, "the lease on the subject of an action was not renewed");
             }
@@ -75,6 +76,7 @@ impl SubjectLease {
 
     /// Records the current period and then the next. All nodes use this order, so no two wait for each other.
     async fn extend(&mut self) -> Result<(), BrokerError> {
+        let mut retries = interval(RETRY_DELAY);
         while let Some(period) = self.missing_period() {
             let recorder = self.recorder_of(period);
             // The period is listed first, so that it is freed even if the write's outcome stays unknown.
@@ -87,7 +89,8 @@ impl SubjectLease {
             }
 
             self.periods.pop();
-            sleep(RETRY_DELAY).await;
+            retries.reset();
+            retries.tick().await;
             let is_free = |records: &Operations| recorder.repeat_among(records).is_none();
             recorder.directory.wait_briefly_for(is_free).await;
         }

@@ -26,7 +26,7 @@ pub struct Key {
     pub last_used_seconds: Option<u64>,
     pub expires: Option<String>,
     pub expires_in_seconds: Option<u64>,
-    /// Seconds from `created` to `expires`, which is the default lifetime of the key's replacement
+    /// Seconds from `created` to `expires`
     pub lifetime_seconds: Option<u64>,
     /// Whether the key has expired
     pub expired: bool,
@@ -133,7 +133,7 @@ pub struct Rotation {
     /// Grace period during which the old key stays valid
     #[serde(default = "a_day")]
     pub grace_seconds: u64,
-    /// Lifetime of the new key; by default, the `lifetime_seconds` of the old key
+    /// Lifetime of the new key; by default, the new key inherits the old key's original expiry
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expires_in_seconds: Option<u64>,
 }

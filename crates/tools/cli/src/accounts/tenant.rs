@@ -188,7 +188,7 @@ Examples:
         /// How long the old key stays valid.
         #[arg(long, default_value = "1d", value_parser = seconds, value_name = "TIME")]
         grace: u64,
-        /// How long the new key is valid, such as 90d; longer than --grace. By default, as long as the old key was from its creation to its expiry.
+        /// How long the new key is valid, such as 90d; longer than --grace. By default, it expires when the old one would have.
         #[arg(long, value_parser = seconds, value_name = "TIME")]
         expires: Option<u64>,
     },

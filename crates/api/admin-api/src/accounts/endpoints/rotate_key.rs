@@ -5,7 +5,7 @@ pub(crate) use admin_model::accounts::keys::RotateKey;
 use admin_model::english::duration;
 use broker::Broker;
 
-use crate::accounts::keys::{AccessKeys, key_expiry, lifetime_seconds};
+use crate::accounts::keys::{AccessKeys, key_expiry};
 use crate::protocol::refusals::invalid_field;
 use crate::protocol::rule::Rule;
 use crate::routing::endpoint::{AdminAnswer, Call, Endpoint, StatusCode};
@@ -25,14 +25,18 @@ impl Endpoint for RotateKey {
         let grace =
             key_expiry(broker, Some(call.body.grace_seconds)).map_err(|error| error.at("/grace_seconds"))?;
         let chosen = call.body.expires_in_seconds;
-        let lifetime = chosen.or_else(|| lifetime_seconds(&old));
-        let expires = key_expiry(broker, lifetime).map_err(|error| error.at("/expires_in_seconds"))?;
+        let expires = key_expiry(broker, chosen).map_err(|error| error.at("/expires_in_seconds"))?;
+        // Without a chosen lifetime, no key lives longer than somebody said.
+        let expires = expires.or(old.expires);
 
-        if lifetime == Some(0) {
+        if let Some(end) = expires.filter(|end| chosen == Some(0) || *end <= now) {
             return Err(invalid_field(
                 "/expires_in_seconds",
-                "The lifetime of the new key must be at least 1 second, got 0.",
-                "the new key would have expired already",
+                "The lifetime of the new key must be at least 1 second.",
+                format!(
+                    "the new key would expire at {}, which has passed",
+                    end.to_rfc3339()
+                ),
                 "give the new key a lifetime: --expires 90d, or expires_in_seconds in the API",
             )
             .with_rule(&Rule::new("lifetime")));

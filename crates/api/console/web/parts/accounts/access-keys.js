@@ -33,7 +33,7 @@ export function parseScopes(typed) {
 
 /** @type {(label: string, days?: number) => View} */
 export function lifetimeField(label, days) {
-  return field(label, "days", { value: days, min: 1, max: LIFETIME_DAYS_MAX });
+  return field(label, "days", { value: days, required: !!days, min: 1, max: LIFETIME_DAYS_MAX });
 }
 
 /** Returns the seconds of a `lifetimeField`, unless the field is empty. @param {string} days */
@@ -83,20 +83,20 @@ function editLabel({ access_key_id: id, label }) {
 
 /** @param {Api.Key} key */
 function rotate({ access_key_id: id, expires, expired, lifetime_seconds: seconds }) {
-  const wholeDays = seconds && seconds % DAY == 0 ? seconds / DAY : undefined;
+  const oldDays = seconds == null ? undefined : Math.ceil(seconds / DAY);
   const grace = field(w.graceHours, "hours", { value: 24, max: GRACE_HOURS_MAX, required: true });
 
   ask({
     title: `${w.rotate}: ${id}`,
     expect: { expires },
-    body: () => html`${lifetimeField(w.rotation.lifetime, wholeDays)}
+    body: () => html`${lifetimeField(w.rotation.lifetime, oldDays)}
       <p class="faint">${seconds == null ? w.rotation.endless : say(w.rotation.same, { seconds })}</p>
       ${expired ? "" : grace}`,
     consequences: [!expired && say(w.rotation.ends, { time: expires && time(expires) })],
     submit: w.rotate,
     run: ({ days, hours = "0" }, { post }) => requestKey(post, path`/keys/${id}/rotate`, {
       grace_seconds: Number(hours) * HOUR,
-      expires_in_seconds: Number(days) == wholeDays ? undefined : lifetimeOf(days),
+      expires_in_seconds: lifetimeOf(days),
     }),
   });
 }

@@ -39,7 +39,7 @@ export default {
   graceHours: "Keep the old key valid for (hours)",
   rotation: {
     lifetime: "The new key expires after (days)",
-    same: "If empty, it gets the old key's whole lifetime: {seconds}.",
+    same: "The old key's lifetime was {seconds}.",
     endless: "If empty, it never expires, like the old key.",
     ends: "Clients that still use the old key are rejected after these hours[, or at its expiry on {time} if that is earlier].",
   },

@@ -40,7 +40,7 @@ export default {
   graceHours: "Validez de la clave antigua (horas)",
   rotation: {
     lifetime: "Validez de la clave nueva (días)",
-    same: "Si se deja vacío, tendrá toda la validez de la antigua: {seconds}.",
+    same: "La validez de la clave antigua era de {seconds}.",
     endless: "Si se deja vacío, no caduca, como la antigua.",
     ends: "Los clientes que sigan usando la clave antigua se rechazan tras esas horas[, o cuando caduque ({time}) si es antes].",
   },

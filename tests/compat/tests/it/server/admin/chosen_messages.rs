@@ -702,11 +702,8 @@ fn blocked_groups_are_listed_and_one_action_removes_a_poison_message() -> Result
     ensure!(shown["blocked_groups_total"] == 3, "{shown}");
     ensure!(shown["blocked_groups"][0]["group"] == "b", "{shown}");
 
-    shell.fails(
-        "messages move q.fifo 1 --to dead.fifo --yes",
-        3,
-        "add --in-flight",
-    )?;
+    let skipped = shell.exits("messages move q.fifo 1 --to dead.fifo --yes", 3)?;
+    ensure!(skipped.contains("add --in-flight"), "{skipped}");
     shell.done("messages move q.fifo 1 --to dead.fifo --in-flight --yes")?;
     assert_eq!(queues.bodies("dead.fifo")?, ["a"]);
     ensure!(queues.receive("q.fifo", 10, 600)?[0]["Body"] == "after-a");

@@ -152,6 +152,7 @@ fn an_action_with_an_id_is_performed_once_even_across_a_restart() -> Result<()> 
     let other = json!({ "QueueUrl": "orders", "MessageBody": "two" });
     rejected(&once, &request, &other, (409, "id_reused"))?;
 
+    server.kill()?;
     server.restart()?;
     rejected(
         &with_id(&server.admin(), "one"),

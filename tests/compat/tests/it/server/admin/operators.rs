@@ -81,11 +81,13 @@ fn an_account_and_its_keys_live_and_end_as_operators_say() -> Result<()> {
                 "key.create",
                 "key.expire",
                 "key.revoke",
+                "tenant.delete",
                 "queue.delete",
                 "tenant.delete"
             ],
         "{actions:?}"
     );
+    ensure!(notes["notes"][2]["rejected"] == true, "{notes}");
     ensure!(notes["notes"][0]["actor"] == "alice (admin token)", "{notes}");
     Ok(())
 }
@@ -125,7 +127,7 @@ fn no_key_lives_longer_than_somebody_said() -> Result<()> {
 }
 
 #[test]
-fn the_replacement_of_an_expired_key_gets_its_whole_lifetime() -> Result<()> {
+fn an_expired_key_is_rotated_only_with_a_new_lifetime() -> Result<()> {
     let server = Server::managed()?;
     let admin = server.admin();
     admin.post("/tenants", json!({ "account": ACME, "name": "acme" }))?;
@@ -144,14 +146,15 @@ fn the_replacement_of_an_expired_key_gets_its_whole_lifetime() -> Result<()> {
     let old = listed(&json!(key.id))?;
     let rotate = format!("/keys/{}/rotate", key.id);
 
-    let new = listed(&admin.post(&rotate, json!({}))?["access_key_id"])?;
-    assert_eq!(new["lifetime_seconds"], old["lifetime_seconds"]);
-    ensure!(new["expires"].as_str() > old["expires"].as_str(), "{new}");
+    let (status, rejected) = admin.try_call(&format!("POST {rotate}"), &json!({}))?;
+    assert_eq!(status, 400);
+    assert_eq!(rejected["error"]["field"], "/expires_in_seconds");
 
     // An expired key has no grace period that the new key would have to outlast.
-    admin
-        .post(&rotate, json!({ "expires_in_seconds": 600 }))
-        .map(drop)
+    let new = admin.post(&rotate, json!({ "expires_in_seconds": 600 }))?;
+    let new = listed(&new["access_key_id"])?;
+    ensure!(new["expires"].as_str() > old["expires"].as_str(), "{new}");
+    Ok(())
 }
 
 #[test]
