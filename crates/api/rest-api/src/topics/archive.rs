@@ -7,7 +7,7 @@ use rest_model::time::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use topics::{ARCHIVE_SECONDS, configure_archive, describe_failure};
-use types::{TopicKey, WallTime};
+use types::TopicKey;
 
 use super::name::TopicInPath;
 use super::parameters::StatusAnswer;
@@ -53,15 +53,13 @@ impl Shortening {
         archive: &ArchiveView,
         retention_seconds: u32,
     ) -> Result<Self, ApiError> {
-        let now = context.broker.wall_now().as_millis();
-        let cutoff = WallTime::from_millis(now.saturating_sub(1_000 * u64::from(retention_seconds)));
-        if retention_seconds >= archive.retention_seconds || cutoff <= archive.begins {
+        if retention_seconds >= archive.retention_seconds {
             return Ok(Self::default());
         }
 
         let deleted = context
             .broker
-            .archived_range(&archive.topic, None, Some(cutoff))
+            .archived_of_age(&archive.topic, retention_seconds)
             .await?;
         let is_affected = |view: &&ReplayView| {
             let replay = &view.replay;

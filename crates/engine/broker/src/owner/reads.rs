@@ -321,6 +321,11 @@ impl<R> Owner<R> {
                 partition.archive_view_for(key, number, now).into_iter().collect(),
             )),
             ArchiveRead::Range(times, now) => partition.archived_range(key, times, now).map(Reply::Range),
+            ArchiveRead::OfAge(seconds) => {
+                let age = Duration::from_secs(seconds.into());
+                let now = self.clock.now(self.monotonic);
+                partition.archived_of_age(key, age, now).map(Reply::Range)
+            }
             ArchiveRead::Contents(range, bytes_max) => partition
                 .archived_slots(key, range, bytes_max)
                 .map(|slots| Reply::Received(slots.into_iter().filter_map(|slot| self.show(slot)).collect())),

@@ -465,6 +465,8 @@ pub enum ArchiveRead {
     Replay(u32, WallTime),
     /// The sequence numbers of the messages between two times.
     Range((Option<WallTime>, Option<WallTime>), WallTime),
+    /// The sequence numbers of the messages that a retention of this many seconds would delete.
+    OfAge(u32),
     /// The contents of the first messages in a range, up to about this many bytes, in the same form as
     /// [`LocalRead::Contents`].
     Contents(Range<Sequence>, u64),

@@ -235,8 +235,7 @@ visit("a replay offers the archive's start and shows its count, and a shorter re
   const after = await api.call("GET", "/topics/000000000000/ledger/subscriptions");
   assert.equal(after.archive.replays[0].total, 1);
 
-  // The server counts by the real time, which advancing the clock does not change.
-  await page.route(/archive\?retention=1m$/, (route) => route.fulfill({ json: { shortening: { deleted_messages: 2, affected_replays: 0 } } }));
+  await api.advance(120);
   await page.push("Edit retention…");
   await page.field("Retention").fill("1m");
   await page.push("Save");

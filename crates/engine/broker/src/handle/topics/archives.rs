@@ -67,6 +67,16 @@ impl Broker {
         Ok(self.send_routed(Request::LocalRead(read)).await?.0)
     }
 
+    /// Returns the sequence numbers of the archived messages that a retention of `seconds` would delete.
+    pub async fn archived_of_age(
+        &self,
+        key: &TopicKey,
+        seconds: u32,
+    ) -> Result<Range<Sequence>, BrokerError> {
+        let read = LocalRead::Archive(key.clone(), ArchiveRead::OfAge(seconds));
+        Ok(self.send_routed(Request::LocalRead(read)).await?.0)
+    }
+
     /// Reads the first archived messages of a range, in order, up to about 1 MiB. The range should be short, because the
     /// owner lists its messages.
     pub async fn archived_messages(

@@ -1,8 +1,9 @@
 //! Finds the messages of an archive by their times, with a binary search in each [`ClockPeriod`].
 
 use std::ops::Range;
+use std::time::Duration;
 
-use types::{QueueId, Sequence, Slot, TopicKey, WallTime};
+use types::{QueueId, Sequence, Slot, Timestamp, TopicKey, WallTime};
 
 use crate::messages::header::Header;
 use crate::topics::archive::{Archive, ClockPeriod};
@@ -181,6 +182,19 @@ impl Partition {
             slots.push(slot);
         }
         Ok(slots)
+    }
+
+    /// Returns the sequence numbers of the archived messages that have reached `age` on the state clock, by which they
+    /// expire.
+    pub fn archived_of_age(
+        &self,
+        key: &TopicKey,
+        age: Duration,
+        now: Timestamp,
+    ) -> Result<Range<Sequence>, TopicError> {
+        let id = self.archive_of(key)?.settings.queue;
+        let oldest = self.first_archived(id, |_| true);
+        Ok(oldest..self.first_archived(id, |header| now.since(header.age_from) < age))
     }
 
     /// Returns the sequence number of the first message that `is_reached` accepts, or the archive's next sequence

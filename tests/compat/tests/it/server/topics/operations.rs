@@ -167,10 +167,13 @@ fn operators_act_for_an_account_and_the_audit_log_has_their_changes() -> Result<
             "subscription.set",
             "group.create",
             "queue.create",
+            "tenant.delete",
+            "tenant.delete",
             "topic.create",
             "tenant.create"
         ])
     );
+    assert_eq!([&notes[5]["rejected"], &notes[6]["rejected"]], [true, true]);
     assert_eq!(notes[0]["target"], "200000000001/orders/emails");
     assert_eq!(notes[2]["target"], "200000000001/orders");
 
