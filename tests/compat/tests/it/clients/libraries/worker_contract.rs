@@ -22,6 +22,16 @@ fn check(selection: &str) -> Result<()> {
     check_subjects(&SUBJECTS, selection)
 }
 
+/// Runs scenarios of workflows. A short run leaves out `threads`, which shares its replay with `asyncio`, and which the
+/// generated programs still cover.
+fn check_workflows(selection: &str) -> Result<()> {
+    let mut subjects = LIBRARIES.to_vec();
+    if is_short_run() {
+        subjects.retain(|subject| *subject != "threads");
+    }
+    check_subjects(&subjects, selection)
+}
+
 fn check_subjects(subjects: &[&str], selection: &str) -> Result<()> {
     let mut subjects = subjects.to_vec();
     if is_short_run() {
@@ -77,28 +87,24 @@ fn the_last_failure_reaches_its_hook() -> Result<()> {
 
 #[test]
 fn workflows_record_steps_and_wait_without_a_worker() -> Result<()> {
-    check_subjects(&LIBRARIES, "test_workflows.py")
+    check_workflows("test_workflows.py")
 }
 
 #[test]
 fn ordinary_code_is_correct_in_a_workflow() -> Result<()> {
-    check_subjects(
-        &LIBRARIES,
+    check_workflows(
         "workflows --ignore=workflows/test_{cancels,undos,children,inbox,retries,handovers,paths}.py",
     )
 }
 
 #[test]
 fn workflows_retry_steps_receive_messages_and_undo() -> Result<()> {
-    check_subjects(
-        &LIBRARIES,
-        "workflows/test_{cancels,undos,children,inbox,retries}.py",
-    )
+    check_workflows("workflows/test_{cancels,undos,children,inbox,retries}.py")
 }
 
 #[test]
 fn workflows_survive_a_deploy_or_report_it() -> Result<()> {
-    check_subjects(&LIBRARIES, "workflows/test_{handovers,paths}.py")
+    check_workflows("workflows/test_{handovers,paths}.py")
 }
 
 #[test]
