@@ -22,6 +22,7 @@ use crate::jobs::lists::JobIndex;
 use crate::jobs::row::seconds_between;
 use crate::messages::scan::list_headers;
 use crate::protocol::refusals::not_found;
+use crate::protocol::request_context::RequestContext;
 use crate::queues::blocked_groups::BlockedGroupIndex;
 use crate::queues::deletion::deletion_of;
 use crate::queues::queue::{Describer, QueueFinder, lacks_queue, queue_error, sample_time};
@@ -66,15 +67,14 @@ impl Endpoint for ShowQueue {
         let missing = || not_found("queue", &call.path.queue, None);
         let found = sample.queue(&key).ok_or_else(missing)?;
 
-        let input = json!({ "QueueUrl": key.name.as_str(), "AttributeNames": ["All"] });
-        let mut output = match call_sqs(sqs, context, key.tenant, "GetQueueAttributes", &input).await {
-            Ok(output) => output,
+        let attributes = match attributes_of(sqs, context, &key).await {
+            Ok(attributes) => attributes,
             // The queue may have been deleted since the sample was taken.
             Err(_) if lacks_queue(broker, &key).await => return Err(missing()),
             Err(refusal) => return Err(refusal),
         };
         let newest_sequence = newest_sequence_of(broker, &key).await?;
-        let messages = messages_of(broker, &key, &output["Attributes"]).await?;
+        let messages = messages_of(broker, &key, &attributes).await?;
 
         let deletion = if call.query.deletion {
             Some(deletion_of(broker, &context.caller, &sample, found).await?)
@@ -108,7 +108,7 @@ impl Endpoint for ShowQueue {
             incarnation: found.view.id.0,
             messages,
             newest_sequence,
-            attributes: output["Attributes"].take(),
+            attributes,
             tags: tags.map(|(key, value)| (key.into(), value.into())).collect(),
             first_expires_in_seconds: found.first_expires_in_seconds(),
             dead_letter_sources: listed_sources(&sources),
@@ -130,6 +130,12 @@ impl Endpoint for ShowQueue {
             sampled: sample_time(sampler, &sample),
         })
     }
+}
+
+async fn attributes_of(sqs: &SqsApi, context: &RequestContext, key: &QueueKey) -> Result<Value, AdminAnswer> {
+    let input = json!({ "QueueUrl": key.name.as_str(), "AttributeNames": ["All"] });
+    let mut output = call_sqs(sqs, context, key.tenant, "GetQueueAttributes", &input).await?;
+    Ok(output["Attributes"].take())
 }
 
 /// Returns the number of a queue's messages, from the attributes that were just read.
