@@ -3344,7 +3344,7 @@ export type RoleRequest = {
 };
 
 export type Rotation = {
-  /** Lifetime of the new key; by default, the `lifetime_seconds` of the old key */
+  /** Lifetime of the new key; by default, the new key inherits the old key's original expiry */
   expires_in_seconds?: number | null;
   /** Grace period during which the old key stays valid */
   grace_seconds?: number;
