@@ -9,12 +9,13 @@ use queue_core::{Origins, PeekOptions};
 use types::{MessageId, QueueId, QueueKey, Sequence};
 
 use crate::messages::message::check_incarnation;
-use crate::messages::scan::{Scan, list_headers};
+use crate::messages::scan::Scan;
 use crate::messages::search::Search;
 use crate::protocol::answer::AdminAnswer;
 use crate::protocol::refusals::{conflict, invalid, not_found, refused};
 use crate::protocol::request_context::RequestContext;
 use crate::protocol::rule::Rule;
+use crate::queues::headers::list_headers;
 use crate::state::resolver::Resolver;
 
 /// Time limit for finding a message by ID. IDs have no index, because an index would slow down every send.

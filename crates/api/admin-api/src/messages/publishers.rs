@@ -10,9 +10,9 @@ use queue_core::{Origins, PeekOptions, SourceSubscription};
 use types::{QueueKey, Sequence};
 
 use crate::messages::message::topic_of;
-use crate::messages::scan::list_headers;
 use crate::protocol::answer::AdminAnswer;
 use crate::protocol::refusals::refused;
+use crate::queues::headers::list_headers;
 
 /// Maximum number of a source's oldest messages from which the sample is drawn.
 const LISTED_MAX: usize = 10_000;

@@ -18,6 +18,7 @@ use crate::protocol::caller::Caller;
 use crate::protocol::refusals::{conflict, invalid, refused};
 use crate::protocol::request_context::RequestContext;
 use crate::protocol::rule::Rule;
+use crate::queues::headers::list_headers;
 use crate::state::audit_log::AuditLog;
 use crate::state::resolver::Resolver;
 
@@ -221,27 +222,6 @@ impl Scan {
             Ok(())
         }
     }
-}
-
-/// Returns a queue's id and a page of its messages without contents. Uses the queue's own message lists if possible,
-/// and otherwise scans the partition.
-pub(crate) async fn list_headers(
-    broker: &Broker,
-    key: &QueueKey,
-    options: PeekOptions,
-    origins: &Origins,
-) -> Result<(QueueId, Vec<MessageView>), AdminAnswer> {
-    if *origins == Origins::Any {
-        let listed = broker.list_messages(key.clone(), options).await;
-        if let Some(found) = listed.map_err(|error| refused(&error))? {
-            return Ok(found);
-        }
-    }
-    let scan = |state: &PartitionSnapshot, queue| state.messages_from(queue, options, origins);
-    broker
-        .scan_queue(key, scan)
-        .await
-        .map_err(|error| refused(&error))
 }
 
 async fn withheld_ranges(broker: &Broker, key: &QueueKey) -> Result<Vec<WithheldRange>, AdminAnswer> {

@@ -36,7 +36,7 @@ pub struct QueueQuery {
     pub host: String,
     /// `blocked_groups_next` of the previous page
     pub groups_after: Option<u64>,
-    /// Adds `deletion`, and ignores `max_age`
+    /// Adds `deletion` and `newest_sequence`, and ignores `max_age`
     #[serde(default, skip_serializing_if = "is_default")]
     #[schemars(!skip_serializing_if)]
     pub deletion: bool,
@@ -56,8 +56,10 @@ pub struct QueueDetails {
     pub incarnation: u64,
     /// Number of messages that a purge would delete, in any state; never cached
     pub messages: u64,
-    /// Sequence number of the newest message, or 0 if there is none. A later arrival has a higher number; never cached
-    pub newest_sequence: u64,
+    /// Sequence number of the newest message, or 0 if there is none. A later arrival has a higher number; never cached.
+    /// Only with `deletion`, because finding it can take a scan
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub newest_sequence: Option<u64>,
     /// The attributes that GetQueueAttributes returns
     #[schemars(with = "BTreeMap<String, String>")]
     pub attributes: Value,

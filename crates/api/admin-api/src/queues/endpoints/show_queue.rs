@@ -20,11 +20,11 @@ use crate::access::directory::Directory;
 use crate::checkup::QueueCheckup;
 use crate::jobs::lists::JobIndex;
 use crate::jobs::row::seconds_between;
-use crate::messages::scan::list_headers;
 use crate::protocol::refusals::not_found;
 use crate::protocol::request_context::RequestContext;
 use crate::queues::blocked_groups::BlockedGroupIndex;
 use crate::queues::deletion::deletion_of;
+use crate::queues::headers::list_headers;
 use crate::queues::queue::{Describer, QueueFinder, lacks_queue, queue_error, sample_time};
 use crate::routing::endpoint::{Access, AdminAnswer, Call, Endpoint};
 use crate::sampler::Sampler;
@@ -73,13 +73,13 @@ impl Endpoint for ShowQueue {
             Err(_) if lacks_queue(broker, &key).await => return Err(missing()),
             Err(refusal) => return Err(refusal),
         };
-        let newest_sequence = newest_sequence_of(broker, &key).await?;
         let messages = messages_of(broker, &key, &attributes).await?;
 
-        let deletion = if call.query.deletion {
-            Some(deletion_of(broker, &context.caller, &sample, found).await?)
+        let (deletion, newest_sequence) = if call.query.deletion {
+            let deletion = deletion_of(broker, &context.caller, &sample, found).await?;
+            (Some(deletion), Some(newest_sequence_of(broker, &key).await?))
         } else {
-            None
+            (None, None)
         };
 
         let tags = found.view.tags();

@@ -80,11 +80,9 @@ function naming(template, { names, total }) {
   return total ? say(template, { n: total, names: shown.join(", "), more: total - shown.length || null }) : "";
 }
 
-/** @type {(queue: Api.QueueDetails) => Promise<Api.QueueDeletion>} */
-async function readDeletion(queue) {
-  /** @type {{ deletion: Api.QueueDeletion }} */
-  const { deletion } = await read(`${queuePath(queue)}?deletion=true`);
-  return deletion;
+/** @type {(queue: Api.QueueDetails) => Promise<{ deletion: Api.QueueDeletion, newest_sequence: number }>} */
+function readDeletion(queue) {
+  return read(`${queuePath(queue)}?deletion=true`);
 }
 
 /** Returns the condition that a queue still has these dependents, or as many if their names are too long. @type {(deletion: Api.QueueDeletion) => Expected} */
@@ -113,20 +111,26 @@ function dependentLines(deletion) {
 export function destroy(verb, queue) {
   const { name, incarnation } = queue;
   const isPurge = verb == "purge";
-  // Consumers can keep the count down while messages arrive, and withheld messages are only in the count.
-  const sameMessages = { incarnation, messages: { at_most: queue.messages }, newest_sequence: { at_most: queue.newest_sequence } };
   const opened = readDeletion(queue);
+
+  // Consumers can keep the count down while messages arrive, and withheld messages are only in the count.
+  const expect = opened.then(({ deletion, newest_sequence }) => ({
+    incarnation,
+    messages: { at_most: queue.messages },
+    newest_sequence: { at_most: newest_sequence },
+    ...(!isPurge && { deletion: sameDependents(deletion) }),
+  }));
 
   /** The dependents come from the same response as their condition. Only the jobs are counted again. @param {Current} current */
   const consequences = async (current) => {
-    const confirmed = /** @type {Api.QueueDeletion | undefined} */ (current.deletion) ?? await opened;
-    const latest = Object.keys(current).length ? await readDeletion(queue).catch(() => confirmed) : confirmed;
+    const confirmed = /** @type {Api.QueueDeletion | undefined} */ (current.deletion) ?? (await opened).deletion;
+    const latest = Object.keys(current).length ? await readDeletion(queue).then(({ deletion }) => deletion, () => confirmed) : confirmed;
     return isPurge ? jobLines(latest) : [...jobLines(latest), ...dependentLines(confirmed)];
   };
 
   ask({
     title: ({ messages = queue.messages }) => say(isPurge ? w.purgeQueue : w.deleteQueue, { name, n: messages }),
-    expect: isPurge ? sameMessages : opened.then((deletion) => ({ ...sameMessages, deletion: sameDependents(deletion) })),
+    expect,
     renew: ({ deletion }) => (deletion ? { deletion: sameDependents(/** @type {Api.QueueDeletion} */ (deletion)) } : {}),
     body: () => html`<p>${w.purgeHint}</p>`,
     consequences,

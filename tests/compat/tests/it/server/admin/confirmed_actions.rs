@@ -106,7 +106,7 @@ fn a_condition_is_checked_or_rejected_but_never_ignored() -> Result<()> {
     assert_eq!(visible(&admin)?, 1);
 
     // A message that replaces another leaves the count unchanged.
-    let newest = admin.get("/queues/000000000000/orders")?["newest_sequence"].clone();
+    let newest = admin.get("/queues/000000000000/orders?deletion=true")?["newest_sequence"].clone();
     let no_arrivals = expecting(&admin, &json!({ "newest_sequence": { "at_most": newest } }));
     let incarnation = admin.get("/queues/000000000000/orders")?["incarnation"].clone();
     let first = json!({ "incarnation": incarnation, "sequences": [newest] });
