@@ -2778,8 +2778,8 @@ export type QueueDetails = {
   /** Number of messages that a purge would delete, in any state; never cached */
   messages: number;
   name: string;
-  /** Sequence number of the newest message, or 0 if there is none. A later arrival has a higher number; never cached */
-  newest_sequence: number;
+  /** Sequence number of the newest message, or 0 if there is none. A later arrival has a higher number; never cached. Only with `deletion`, because finding it can take a scan */
+  newest_sequence?: number | null;
   oldest_age_seconds?: number | null;
   /** Seconds for which the oldest due message has waited; null if no message is due. Delayed and in-flight messages are not due, nor are waiting and quarantined jobs */
   oldest_due_age_seconds?: number | null;
