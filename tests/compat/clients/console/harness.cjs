@@ -28,6 +28,15 @@ function watch(page, origins) {
   return problems;
 }
 
+/** Loads the screen's data, and waits until it is drawn. An action on older data would rightly be rejected. */
+function redraw(page, isFresh) {
+  return page.evaluate(async (fresh) => {
+    // Of the links to the files, only that of the icon stays valid when the address changes.
+    const shared = await import(new URL("page.js", document.querySelector("[rel=icon]").href));
+    await shared.page.refresh(fresh);
+  }, isFresh);
+}
+
 /** Adds to a page the few verbs that cases use. Names are matched whole, unless they are regular expressions. */
 function equip(page, origins) {
   const role = (kind, name, within = page) => within.getByRole(kind, { name, exact: true });
@@ -61,15 +70,16 @@ function equip(page, origins) {
     async submit(name) {
       await page.push(name, dialog);
       await dialog.waitFor({ state: "hidden" });
+      await redraw(page, true);
     },
     async signIn(token) {
       await role("textbox", "Token").fill(token);
       await page.push("Sign in");
     },
-    /** Saves the wait for the next refresh: the server takes a new sample, and the page asks as it does when it is seen again. */
+    /** Saves the wait for the next refresh: the server takes a new sample, and the page shows it. */
     async refresh() {
       await api.call("GET", "/queues?max=1");
-      await page.evaluate(() => document.dispatchEvent(new Event("visibilitychange")));
+      await redraw(page, false);
     },
   });
 }
