@@ -138,6 +138,8 @@ describe("a handler", { concurrency: true }, () => {
     const jobs = [await short.submit(null, { maxAttempts: 1 }), await long.submit(null, { maxAttempts: 1, timeoutSeconds: 2 })];
     await (await next.submit()).result(LIMIT);
     for (const job of jobs) assert.deepEqual([events(await job.wait(LIMIT), "failed")[0].code, job.crashes], ["timeout", 0]);
+    // The server can record a job's own timeout before the worker's timer fires.
+    await until(() => signals.every(({ aborted }) => aborted));
     assert.deepEqual(signals.map(({ reason }) => reason instanceof Stopped && reason.message), ["timeout", "timeout"]);
     await logged("abandoned a handler");
     assert.throws(() => worker.on("k", hang, { timeoutSeconds: 0 }), RangeError);

@@ -39,7 +39,11 @@ fn released_node_libraries_pass_their_tests() -> Result<()> {
             ("HOLDFAST_ACCESS_KEY_ID", ACCESS_KEY_ID.to_owned()),
             ("HOLDFAST_SECRET_ACCESS_KEY", SECRET_ACCESS_KEY.to_owned()),
         ];
-        let script = format!("NODE_PATH=$HOLDFAST_TEST_NODE_MODULES node tests/{file}.test.mjs");
+        // The skipped case expects the worker's timer to fire before the server's, which a busy machine does not
+        // guarantee. Today's library has the same case without that race.
+        let script = format!(
+            "NODE_PATH=$HOLDFAST_TEST_NODE_MODULES node --test-skip-pattern='stopped by its own timeout' tests/{file}.test.mjs"
+        );
         run_script(&home.path().join("clients/typescript"), &script, &variables)?;
     }
     Ok(())
