@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use broker::Broker;
 use bytes::Bytes;
-use journal_redis::{Neighbours, Problem};
+use journal_redis::{Mode, Neighbours, Problem};
 use tokio::task::{JoinHandle, block_in_place};
 use tokio::time::{Instant, sleep_until};
 use tracing::{debug, error, info, warn};
@@ -174,6 +174,11 @@ impl Watch {
     /// reachable.
     fn find_cut_off(&mut self) {
         let instance = &self.instance;
+        // Without Redis, a development instance cannot know whether production has taken the log over.
+        if instance.0.options.mode == Mode::Development {
+            return;
+        }
+
         let is_cut_off = |local: &LocalPartition| {
             let is_loaded = |broker: Broker| broker.status() != broker::Status::Recovering;
             // Require a caught-up owner: an owner that has also lost Redis keeps its lease for a moment.
