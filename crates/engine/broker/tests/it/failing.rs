@@ -130,9 +130,14 @@ async fn a_backlog_leaves_room_for_all_receives_that_follow(driver: Driver) {
     served.disk.set_capacity(Some(2 << 20));
 
     let mut accepted = 0;
+    let mut last_accepted = std::time::Instant::now();
     let refusal = loop {
         match served.send("m").await {
-            Ok(()) => accepted += 1,
+            Ok(()) => (accepted, last_accepted) = (accepted + 1, std::time::Instant::now()),
+            // Sends can outrun the thread of snapshots too. Only the lasting rejection counts.
+            Err(BrokerError::Overloaded) if last_accepted.elapsed() < PATIENCE => {
+                tokio::task::yield_now().await
+            }
             Err(refusal) => break refusal,
         }
     };
