@@ -1,4 +1,4 @@
-//! What operators are told about many jobs: the outcomes of actions, held groups, quarantine groups and filters.
+//! Reports about many jobs: the outcomes of actions, held groups, quarantine groups and filters.
 
 use anyhow::{Context, Result};
 use harness::{Server, Shell, eventually};
